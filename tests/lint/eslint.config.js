@@ -1,5 +1,5 @@
 // ESLint's recommended rules for all JavaScript. Patterns are relative to the repository's root,
-// from which `run` starts ESLint.
+// from which `tests/run` starts ESLint.
 import js from '@eslint/js';
 import globals from 'globals';
 

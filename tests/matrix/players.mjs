@@ -4,9 +4,8 @@ import os from 'node:os';
 import path from 'node:path';
 import { openPlayer, PLAYERS as IN_BROWSERS } from '../e2e/lib/players.mjs';
 import { Program } from '../e2e/lib/processes.mjs';
+import { AIORTC } from '../e2e/lib/tools.mjs';
 
-/** Where `tests/run` installs aiortc. */
-const AIORTC = process.env.E2E_AIORTC ?? '';
 /** VLC refuses to run as root. */
 const UNPRIVILEGED_ID = 65_534;
 

@@ -2,12 +2,12 @@
 import path from 'node:path';
 import { Program } from '../e2e/lib/processes.mjs';
 import { publishPattern } from '../e2e/lib/fixture.mjs';
+import { STATIC_FFMPEG } from '../e2e/lib/tools.mjs';
 
 export const FPS = 15;
 const KEYFRAMES = String(2 * FPS);
-/** Debian's ffmpeg, and a newer one that has a WHIP muxer. */
+/** Debian's ffmpeg. */
 const FFMPEG = 'ffmpeg';
-const FFMPEG_WHIP = process.env.E2E_FFMPEG ?? 'ffmpeg';
 /** The Python that has GStreamer's bindings. */
 const DEBIAN_PYTHON = '/usr/bin/python3';
 
@@ -41,7 +41,7 @@ export const PUBLISHERS = {
     return { stop: () => page.context().close() };
   },
   'ffmpeg-whip': (name, { node }, stream, size) => (
-    ffmpeg(name, FFMPEG_WHIP, size, [...x264, ...opus, '-f', 'whip', `${node.url}/whip/${stream}`])),
+    ffmpeg(name, STATIC_FFMPEG, size, [...x264, ...opus, '-f', 'whip', `${node.url}/whip/${stream}`])),
   'ffmpeg-srt': (name, { node }, stream, size) => (
     ffmpeg(name, FFMPEG, size, [...x264, ...aac, '-f', 'mpegts', srt(node, stream)])),
   'ffmpeg-rtmp': (name, { node }, stream, size) => (

@@ -1,16 +1,14 @@
-// The whole matrix, started by `tests/matrix/run`: every publisher against every player, reconnecting at the same size
-// and at another. Prints a table and the reason for each failed cell.
+// The whole matrix, started by `tests/run long matrix`: every publisher against every player, reconnecting at the same
+// size and at another. Prints a table and the reason for each failed cell.
 import { launch, open } from '../e2e/lib/browser.mjs';
 import { startNode } from '../e2e/lib/node.mjs';
+import { selected } from '../e2e/lib/options.mjs';
 import { servePlayers } from '../e2e/lib/players.mjs';
 import { runRow } from './cells.mjs';
 import { LIMITS, PLAYERS } from './players.mjs';
 import { PUBLISHERS } from './publishers.mjs';
 
-const chosen = (name, all) => process.env[`MATRIX_${name}`]?.split(',') ?? all;
-const publishers = chosen('PUBLISHERS', Object.keys(PUBLISHERS));
-const players = chosen('PLAYERS', Object.keys(PLAYERS));
-const sizes = chosen('SIZES', ['same', 'other']);
+const [publishers, players, sizes] = selected(Object.keys(PUBLISHERS), Object.keys(PLAYERS), ['same', 'other']);
 
 const fixture = { browser: await launch(), players: await servePlayers(),
   node: await startNode('matrix') };

@@ -7,9 +7,10 @@ import { launch, open, sampleLatency, waitForFrames } from '../e2e/lib/browser.m
 import { publishSrt } from '../e2e/lib/encoders.mjs';
 import { publishPattern } from '../e2e/lib/fixture.mjs';
 import { startNode } from '../e2e/lib/node.mjs';
+import { secondsOr } from '../e2e/lib/options.mjs';
 import { percentile } from '../e2e/lib/wait.mjs';
 
-const MINUTES = Number(process.argv[2] ?? 30);
+const MINUTES = Math.ceil(secondsOr(1800) / 60);
 /** The node's windows have filled by then. */
 const WARM_UP_MINUTES = 3;
 

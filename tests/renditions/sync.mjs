@@ -5,11 +5,11 @@ import path from 'node:path';
 import { startNode } from '../e2e/lib/node.mjs';
 import { Program } from '../e2e/lib/processes.mjs';
 import { startRelays } from '../e2e/lib/relays.mjs';
+import { AIORTC, STATIC_FFMPEG } from '../e2e/lib/tools.mjs';
 import { percentile, until } from '../e2e/lib/wait.mjs';
 
 const APART_MAX_MS = 20;
 const PAIRS = 3;
-const FFMPEG = process.env.E2E_FFMPEG;
 const SOURCE = ['-nostdin', '-re', '-f', 'lavfi', '-i', "color=black:320x180:30,drawbox=t=fill:c=white:enable='lt(mod(n,30),6)'",
   '-re', '-f', 'lavfi', '-i', "aevalsrc='sin(2000*PI*t)*lt(mod(t,1),0.2)/2':s=48000:c=stereo", '-pix_fmt', 'yuv420p', '-g', '30', '-c:a', 'aac'];
 const CODECS = {
@@ -32,12 +32,12 @@ async function offsetOf(program, patterns) {
 }
 
 const byWhep = (name, node, stream) => offsetOf(
-  new Program(name, 'python3', [path.join(import.meta.dirname, 'sync.py'), `${node.url}/whep/${stream}`], { PYTHONPATH: process.env.E2E_AIORTC }),
+  new Program(name, 'python3', [path.join(import.meta.dirname, 'sync.py'), `${node.url}/whep/${stream}`], { PYTHONPATH: AIORTC }),
   [/^video (.*)/gm, /^audio (.*)/gm]);
 
 async function byFfmpeg(name, inputs) {
   for (const url of inputs.filter((one) => one.startsWith('http'))) await until(`${url} has a segment`, async () => (await (await fetch(url)).text()).includes('#EXTINF'));
-  return offsetOf(new Program(name, FFMPEG, ['-nostdin', '-nostats', '-copyts', ...inputs.flatMap((url) => ['-i', url]),
+  return offsetOf(new Program(name, STATIC_FFMPEG, ['-nostdin', '-nostats', '-copyts', ...inputs.flatMap((url) => ['-i', url]),
     '-vf', 'blackdetect=0.3', '-af', 'silencedetect=-30dB:0.3', '-f', 'null', '-']), [/black_end:([\d.]+)/g, /silence_end: ([\d.]+)/g]);
 }
 
@@ -48,7 +48,7 @@ try {
   for (const [stream, codec] of ['srt', 'rtmp'].flatMap((protocol) => Object.entries(CODECS).map(([name, options]) => [`${protocol}/${name}`, options]))) {
     const target = stream.startsWith('srt') ? ['mpegts', `srt://127.0.0.1:${origin.ports.srt}?streamid=publish:${stream}`]
       : ['flv', `rtmp://127.0.0.1:${origin.ports.rtmp}/${stream}`];
-    const encoder = new Program('sync-encoder', FFMPEG, [...SOURCE, ...codec.split(' '), '-f', ...target]);
+    const encoder = new Program('sync-encoder', STATIC_FFMPEG, [...SOURCE, ...codec.split(' '), '-f', ...target]);
     await origin.live(stream);
     const paths = Object.entries({ origin, relay: await relays.leafOf(stream) }).flatMap(([where, node]) => {
       const hls = (...names) => names.map((name) => `${node.url}/hls/${stream}/-/${name}/index.m3u8`);

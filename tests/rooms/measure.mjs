@@ -1,4 +1,4 @@
-// The rooms' figures in `docs/performance.md`; started by `tests/rooms/run`.
+// The rooms' figures in `docs/performance.md`; started by `tests/run long rooms`.
 import { execFile } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';

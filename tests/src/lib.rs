@@ -4,6 +4,7 @@ pub mod cluster;
 pub mod conformance;
 pub mod namespace;
 pub mod node;
+pub mod options;
 pub mod paced;
 pub mod paths;
 pub mod program;

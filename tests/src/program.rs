@@ -14,9 +14,6 @@ use tokio::process::{Child, Command};
 /// # Errors
 /// It is not installed.
 pub fn static_ffmpeg() -> anyhow::Result<String> {
-    if let Ok(named) = std::env::var("E2E_FFMPEG") {
-        return Ok(named);
-    }
     let test = std::env::current_exe()?;
     let target =
         test.ancestors().nth(3).context("the test binary is not in target/PROFILE/deps")?;

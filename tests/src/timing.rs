@@ -1,24 +1,8 @@
-//! Run lengths from the environment, time limits and percentiles.
+//! Time limits and percentiles.
 
 use std::time::Duration;
 
-/// The number in the environment variable `name`, or `default` if it is not set.
-///
-/// # Panics
-/// The variable is set to something else.
-#[must_use]
-pub fn env_or(name: &str, default: u32) -> u32 {
-    let Some(text) = std::env::var(name).ok().filter(|text| !text.is_empty()) else {
-        return default;
-    };
-    text.parse().unwrap_or_else(|_| panic!("{name}={text} is not a number"))
-}
-
-/// Whether `CLUSTER_STRICT` asks for time limits without slack, which needs an idle machine.
-#[must_use]
-pub fn is_strict() -> bool {
-    env_or("CLUSTER_STRICT", 0) > 0
-}
+use crate::options::is_strict;
 
 /// `limit` in a strict run, and ten times that otherwise.
 #[must_use]

@@ -1,5 +1,5 @@
 //! LL-HLS conformance at every frame rate and for audio only, with synthetic frames and with
-//! encoders over SRT. `CONFORMANCE_SECONDS` sets the duration (default 10).
+//! encoders over SRT. `tests/run long conformance` runs it for longer.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -17,8 +17,9 @@ use headwater_media::{StreamName, TrackName};
 use headwater_tests::conformance::client::Client;
 use headwater_tests::conformance::follow::{Outcome, Target, follow};
 use headwater_tests::conformance::part_times::PartTimes;
+use headwater_tests::options::seconds_or;
 use headwater_tests::paced::{Destination, Source, publish};
-use headwater_tests::timing::{env_or, percentile};
+use headwater_tests::timing::percentile;
 use tokio::process::{Child, Command};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -38,7 +39,7 @@ const BEFORE_OUTAGE: Duration = Duration::from_secs(8);
 const START_TIMEOUT: Duration = Duration::from_secs(15);
 
 fn follow_for() -> Duration {
-    Duration::from_secs(env_or("CONFORMANCE_SECONDS", 10).into())
+    Duration::from_secs(seconds_or(10).into())
 }
 
 async fn node(name: &str) -> anyhow::Result<Node> {

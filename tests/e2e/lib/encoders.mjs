@@ -1,10 +1,10 @@
 // ffmpeg as a publisher, by SRT, RTMP and WHIP.
 import { BAND_DIVISOR, COLUMNS, VALUE_BITS, check } from '../../../origin/web/js/clockcode.js';
 import { Program } from './processes.mjs';
+import { STATIC_FFMPEG } from './tools.mjs';
 
-/** Debian's ffmpeg for SRT and RTMP; the static one, newer, has the WHIP muxer. */
+/** Debian's ffmpeg. */
 const FFMPEG = 'ffmpeg';
-const FFMPEG_WHIP = process.env.E2E_FFMPEG ?? 'ffmpeg';
 
 const source = ({ size = '640x360', rate = 30 } = {}) => [
   '-hide_banner', '-nostdin', '-loglevel', 'warning',
@@ -60,7 +60,7 @@ export function publishRtmp(name, node, stream, { host = '127.0.0.1', more = [],
 }
 
 export function publishWhip(name, node, stream, options = {}) {
-  return new Program(name, FFMPEG_WHIP, [...source(options), ...video(options), ...opus,
+  return new Program(name, STATIC_FFMPEG, [...source(options), ...video(options), ...opus,
     '-f', 'whip', `${node.url}/whip/${stream}`]);
 }
 
@@ -69,5 +69,5 @@ export function publishAs(name, node, stream, codec, options = {}) {
   const target = stream.startsWith('srt/')
     ? ['-f', 'mpegts', `srt://127.0.0.1:${node.ports.srt}?mode=caller&streamid=publish:${stream}`]
     : ['-f', 'flv', `rtmp://127.0.0.1:${node.ports.rtmp}/${stream}`];
-  return new Program(name, FFMPEG_WHIP, [...source(options), '-pix_fmt', 'yuv420p', ...codec.split(' '), ...aac, ...target]);
+  return new Program(name, STATIC_FFMPEG, [...source(options), '-pix_fmt', 'yuv420p', ...codec.split(' '), ...aac, ...target]);
 }

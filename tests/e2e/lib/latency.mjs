@@ -3,18 +3,19 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { read, sampleLatency, waitForFrames } from './browser.mjs';
+import { STRICT } from './options.mjs';
 import { loopInPage } from './pages.mjs';
 import { playAll } from './fixture.mjs';
 import { openPlayer } from './players.mjs';
 import { percentile } from './wait.mjs';
 
-const OBSERVED_MS = process.env.E2E_QUIET ? 15_000 : 6_000;
+const OBSERVED_MS = STRICT ? 15_000 : 6_000;
 /** A player's latency is fixed by its start, so watching it for longer adds little. */
 const HLS_OBSERVED_MS = 4_000;
 /** Players start at a random moment of a segment, which decides what they have to load first. */
 const SEGMENT_MS = 2000;
 /** Number of consecutive starts. Published figures need many. */
-const HLS_STARTS = process.env.E2E_QUIET ? 20 : 2;
+const HLS_STARTS = STRICT ? 20 : 2;
 
 /** Samples a player for `observedMs`, and until there are ten samples for each second of that. */
 const watched = (page, which, observedMs) => sampleLatency(page, which, observedMs, observedMs / 100);
@@ -64,11 +65,11 @@ export async function measureHls(fixture, stream, players = null) {
 }
 
 /** How far WHEP may exceed the floor: the goal on a quiet machine, else the floor again. */
-export const allowedOverFloor = (floor, goalMs) => (process.env.E2E_QUIET ? goalMs : Math.max(200, floor.p50));
+export const allowedOverFloor = (floor, goalMs) => (STRICT ? goalMs : Math.max(200, floor.p50));
 
-/** With `E2E_QUIET=1` (nothing else runs), checks all frames against the goal, and that no start stalled. */
+/** In a strict run, checks all frames against the goal, and that no start stalled. */
 export function checkHls({ p95, starts }, goalMs) {
-  if (!process.env.E2E_QUIET) return;
+  if (!STRICT) return;
   assert.ok(p95 <= goalMs, `${p95} ms at p95 of all frames, over ${goalMs}`);
   assert.deepEqual(starts.filter(({ stalls }) => stalls > 0), []);
 }

@@ -6,11 +6,11 @@ import net from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
 import { Program } from './processes.mjs';
+import { TARGET } from './tools.mjs';
 import { until } from './wait.mjs';
 
 export const ROOT = path.resolve(import.meta.dirname, '../../..');
-export const BINARY = process.env.E2E_HEADWATER
-  ?? path.join(process.env.CARGO_TARGET_DIR ?? path.join(ROOT, 'target'), 'debug/headwater');
+export const BINARY = process.env.E2E_HEADWATER ?? path.join(TARGET, 'debug/headwater');
 /** WebRTC uses one port per worker, counting up from the configured one. */
 export const WEBRTC_PORTS = 8;
 let nextPort = 21_000 + (process.pid % 1000) * 10;

@@ -5,9 +5,7 @@ import http from 'node:http';
 import os from 'node:os';
 import path from 'node:path';
 import { once } from 'node:events';
-import { ROOT } from './node.mjs';
-
-export const PEERS = path.join(process.env.CARGO_TARGET_DIR ?? path.join(ROOT, 'target'), 'tools/peers');
+import { PEERS } from './tools.mjs';
 
 /** Serves what `answer({url, headers, body})` gives: `{status, type, body}`. `requests` lists what was asked. */
 export async function serve(answer) {

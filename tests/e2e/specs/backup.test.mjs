@@ -9,12 +9,13 @@ import { launch, open, waitForAudio, waitForFrames } from '../lib/browser.mjs';
 import { publishRtmp, publishSrt } from '../lib/encoders.mjs';
 import { openSite } from '../lib/library.mjs';
 import { startCluster } from '../lib/node.mjs';
+import { STRICT } from '../lib/options.mjs';
 import { servePlayers } from '../lib/players.mjs';
 import { Program } from '../lib/processes.mjs';
 import { checksums, download, downloadText, ffmpeg, scratchFolder, send } from '../lib/services.mjs';
 import { OUT, report, until } from '../lib/wait.mjs';
 
-const KILLS = process.env.E2E_QUIET ? 20 : 4;
+const KILLS = STRICT ? 20 : 4;
 const SMALL = { size: '320x180', gop: 15 };
 const fixture = {};
 const folder = scratchFolder();
@@ -67,7 +68,7 @@ test('a backup takes over whenever the main encoder dies, without a discontinuit
     assert.doesNotMatch(await downloadText(`${node.url}/hls/live/show/-/video/index.m3u8`), /#EXT-X-DISCONTINUITY\n/);
   }
   report('backup-freezes', { webrtc: freezes[0], http: freezes[1] });
-  if (process.env.E2E_QUIET) assert.ok(Math.max(...freezes.flat()) < 1000, `${freezes}`);
+  if (STRICT) assert.ok(Math.max(...freezes.flat()) < 1000, `${freezes}`);
   const overview = await open(fixture.browser, 'backup-overview', second.url);
   await overview.getByText('backup standing by').waitFor();
   await overview.screenshot({ path: `${OUT}/backup.png` });

@@ -1,16 +1,17 @@
 // SRT over a link with 3 % loss and up to 30 ms of jitter in each direction: a reader behind the node gets every
-// frame. `E2E_LOSS_SECONDS=60` runs it for longer.
+// frame. `tests/run long badlink` runs it for longer.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import path from 'node:path';
 import { test } from 'node:test';
 import { badLink } from '../lib/badlink.mjs';
 import { publishSrt } from '../lib/encoders.mjs';
+import { secondsOr } from '../lib/options.mjs';
 import { Program } from '../lib/processes.mjs';
 import { useFixture } from '../lib/fixture.mjs';
 import { OUT, report } from '../lib/wait.mjs';
 
-const SECONDS = Number(process.env.E2E_LOSS_SECONDS ?? 15);
+const SECONDS = secondsOr(15);
 const RATE = 30;
 const fixture = useFixture('badlink');
 

@@ -1,16 +1,17 @@
 // A draining node waits for its WHEP viewers: the player connects to another node before it leaves, so the video does
-// not freeze. By HTTP the buffer covers the move. `E2E_QUIET=1` (nothing else runs) enforces the documented freeze time.
+// not freeze. By HTTP the buffer covers the move. `tests/run long goals` enforces the documented freeze time.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { launch, open, read, waitForFrames } from '../lib/browser.mjs';
 import { publishWhip } from '../lib/encoders.mjs';
 import { startCluster } from '../lib/node.mjs';
+import { STRICT } from '../lib/options.mjs';
 import { report, until } from '../lib/wait.mjs';
 
 const STREAM = 'show/goes-on';
 /** Longest allowed freeze. */
-const FREEZE_MAX_MS = process.env.E2E_QUIET ? 250 : 5000;
+const FREEZE_MAX_MS = STRICT ? 250 : 5000;
 const TRIES_MAX = 3;
 
 let browser;
@@ -87,7 +88,7 @@ async function assertNoInterruption({ page, first }, name) {
   const seen = await page.evaluate(() => window.seen);
   report(name, seen);
   assert.ok(seen.whep <= FREEZE_MAX_MS, `the video froze for ${Math.round(seen.whep)} ms`);
-  if (process.env.E2E_QUIET) assert.ok(seen.hls < 1000, `by HTTP it froze for ${Math.round(seen.hls)} ms`);
+  if (STRICT) assert.ok(seen.hls < 1000, `by HTTP it froze for ${Math.round(seen.hls)} ms`);
   const { reconnects, phase, message } = await read(page, 'whep');
   assert.equal(reconnects, 0, `the player reconnected (${phase}: ${message}):\n${first.program.log()}`);
   assert.deepEqual(page.failures, []);

@@ -1,13 +1,14 @@
 // The player moves to another node when its own dies: by HTTP with its buffer, WHEP showing the last frame meanwhile.
 // The first node is killed, which closes its connections; the second is suspended, which leaves them open and silent.
 // Each new node has had no viewer of the stream, so it subscribes only then.
-// `E2E_QUIET=1` (nothing else runs) enforces the documented freeze times.
+// `tests/run long goals` enforces the documented freeze times.
 import assert from 'node:assert/strict';
 import path from 'node:path';
 import { after, before, test } from 'node:test';
 import { launch, open, read, waitForFrames } from '../lib/browser.mjs';
 import { publishWhip } from '../lib/encoders.mjs';
 import { startCluster } from '../lib/node.mjs';
+import { STRICT } from '../lib/options.mjs';
 import { OUT, report, until } from '../lib/wait.mjs';
 
 const STREAM = 'show/must-go-on';
@@ -116,7 +117,7 @@ async function survives(page, how, act, next) {
   const after = await read(page, 'hls');
   assert.ok(after.time > before.time + 1, 'HTTP kept playing');
   assert.equal(after.reconnects, before.reconnects);
-  for (const [name, bound] of Object.entries(process.env.E2E_QUIET ? BOUNDS[how] : {})) {
+  for (const [name, bound] of Object.entries(STRICT ? BOUNDS[how] : {})) {
     assert.ok(seen[name] <= bound, `${name} froze for ${Math.round(seen[name])} ms, limit ${bound}`);
   }
   assert.ok(seen.held > 0 && seen.darkest > BLACK_BELOW, `WHEP went dark: ${seen.darkest}`);

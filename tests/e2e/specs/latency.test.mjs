@@ -1,9 +1,10 @@
 // Glass-to-glass latency from a browser's WHIP: WHEP against a loop inside the browser, and the library by HTTP
-// beside hls.js. The figures go to `tests/out/latency*.json`. `E2E_QUIET=1` (nothing else runs) enforces the goals.
+// beside hls.js. The figures go to `tests/out/latency*.json`. `tests/run long goals` enforces the goals.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { allowedOverFloor, checkHls, measureFloor, measureHls, measureWhep } from '../lib/latency.mjs';
 import { publishPattern, useFixture } from '../lib/fixture.mjs';
+import { STRICT } from '../lib/options.mjs';
 import { servePlayers } from '../lib/players.mjs';
 import { report } from '../lib/wait.mjs';
 
@@ -35,7 +36,7 @@ for (const [parts, at] of [[200, fixture], [100, short]]) {
     checkHls(hls, HLS_P95_MS[parts]);
     // On a busy machine either player may stall, and so fall behind.
     assert.ok(hls.samples > 0 && hls.hlsJs.samples > 0);
-    if (!process.env.E2E_QUIET) return;
+    if (!STRICT) return;
     assert.ok(hls.p50 < hls.hlsJs.p50, `${hls.p50} ms, and hls.js ${hls.hlsJs.p50} ms`);
     assert.ok(hls.p95 < hls.hlsJs.p95, `${hls.p95} ms, and hls.js ${hls.hlsJs.p95} ms`);
   });

@@ -8,6 +8,7 @@ import { read, waitForAudio, waitForFrames } from '../lib/browser.mjs';
 import { publishRtmp } from '../lib/encoders.mjs';
 import { WEBRTC_PORTS } from '../lib/node.mjs';
 import { publishPattern, useFixture } from '../lib/fixture.mjs';
+import { STRICT } from '../lib/options.mjs';
 import { OUT, until } from '../lib/wait.mjs';
 
 const fixture = useFixture('layers');
@@ -33,7 +34,7 @@ test('a viewer switches layers without reconnecting: by choice, and while its li
   await player.screenshot({ path: path.join(OUT, 'layers.png') });
 
   await assertAdapts('simulcast', fixture.node, player, [640, 320]);
-  if (process.env.E2E_QUIET) {
+  if (STRICT) {
     const second = await fixture.open('layered-second', '/play/layered?hls=0');
     await waitForFrames(second, 'whep');
     await assertShare('simulcast', fixture.node, [player, second], 1500);

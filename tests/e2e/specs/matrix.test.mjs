@@ -1,5 +1,5 @@
 // Each publisher and each player of the matrix once, three rows at a time. The publishers stop midway and reconnect, half
-// of them at another size. `tests/matrix/run` runs all combinations.
+// of them at another size. `tests/run long matrix` runs all combinations.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { runRow } from '../../matrix/cells.mjs';

@@ -1,5 +1,5 @@
 // Five players on three nodes in two regions show the same frame at the same time, over links with latency and loss.
-// `E2E_QUIET=1` (nothing else runs) watches for a minute and enforces the goal.
+// `tests/run long goals` watches for a minute and enforces the goal.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -8,12 +8,13 @@ import { publishRtmp } from '../lib/encoders.mjs';
 import { openSite } from '../lib/library.mjs';
 import { udpLink, viewerLink } from '../lib/longlink.mjs';
 import { ports, startNode } from '../lib/node.mjs';
+import { STRICT } from '../lib/options.mjs';
 import { servePlayers } from '../lib/players.mjs';
 import { percentile, report } from '../lib/wait.mjs';
 
 const SPREAD_MAX_MS = 100;
-const SETTLE_MS = process.env.E2E_QUIET ? 30_000 : 6000;
-const WATCH_MS = process.env.E2E_QUIET ? 60_000 : 4000;
+const SETTLE_MS = STRICT ? 30_000 : 6000;
+const WATCH_MS = STRICT ? 60_000 : 4000;
 const LOSS = 0.005;
 /** Each viewer's node, and its link's latency in one direction. The second viewer's clock is a minute ahead. */
 const VIEWERS = [[0, 5], [0, 80], [1, 20], [2, 40], [2, 80]];
@@ -86,6 +87,6 @@ for (const [protocol, targetMs] of Object.entries(TARGETS_MS)) {
     assert.deepEqual(stats.map((one) => one.targetMs), VIEWERS.map(() => targetMs));
     // A busy machine adds latency, but never takes any away.
     assert.ok(figures.latencies.every((latency) => latency > targetMs / 2), 'the players wait for the target');
-    if (process.env.E2E_QUIET) assert.ok(figures.p95 <= SPREAD_MAX_MS, `${figures.p95} ms apart`);
+    if (STRICT) assert.ok(figures.p95 <= SPREAD_MAX_MS, `${figures.p95} ms apart`);
   });
 }

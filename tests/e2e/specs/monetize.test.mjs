@@ -8,13 +8,14 @@ import { launch, open, waitForFrames } from '../lib/browser.mjs';
 import { publishRtmp } from '../lib/encoders.mjs';
 import { eventOf, openSite } from '../lib/library.mjs';
 import { ROOT, ports, startNode } from '../lib/node.mjs';
+import { STRICT } from '../lib/options.mjs';
 import { openPlayer, servePlayers } from '../lib/players.mjs';
 import { Program } from '../lib/processes.mjs';
 import { download, downloadText, ffmpeg, python, scratchFolder, send, serve } from '../lib/services.mjs';
 import { addCues } from '../lib/splice.mjs';
 import { report, until } from '../lib/wait.mjs';
 
-const PREVIEW_SECONDS = process.env.E2E_QUIET ? 30 : 8;
+const PREVIEW_SECONDS = STRICT ? 30 : 8;
 const SMALL = { size: '320x180', gop: 30, more: ['-b:v', '300k'] };
 const X264 = '-c:v libx264 -preset ultrafast -tune zerolatency -pix_fmt yuv420p -c:a aac -ar 48000 -ac 2';
 const fixture = { vast: null };
@@ -121,7 +122,7 @@ test('hls.js and the library play a break’s ad, and return to the live edge', 
   const figures = { before, after: await behind(), library: await library.evaluate(() => window.playerOf().player.stats) };
   report('ad-break', figures);
   assert.equal(figures.library.reconnects, 0);
-  if (process.env.E2E_QUIET) assert.ok(figures.after < before + 1000, `${figures.after} ms behind`);
+  if (STRICT) assert.ok(figures.after < before + 1000, `${figures.after} ms behind`);
   assert.deepEqual(ads.requests.filter(({ url }) => url.startsWith('/seen/')).map(({ url }) => url.slice(6)).sort(),
     ['complete', 'impression', 'midpoint', 'start', 'wrapper']);
 
@@ -173,7 +174,7 @@ test('a preview ends on time by WebRTC and by HTTP, and goes on after payment', 
     const frames = await page.evaluate(() => window.seen.frames);
     const endedMs = frames.at(-1)[0] - began;
     report(`preview-${protocol}`, { endedMs });
-    if (process.env.E2E_QUIET) assert.ok(Math.abs(endedMs - PREVIEW_SECONDS * 1000) < 1500, `${endedMs} ms`);
+    if (STRICT) assert.ok(Math.abs(endedMs - PREVIEW_SECONDS * 1000) < 1500, `${endedMs} ms`);
     await until('the node ends it too', async () => (await fetch(`${node.url}/hls/paid/show/${pass}/video/index.m3u8`)).status === 401, 5000);
     assert.equal(await page.getByRole('link', { name: 'Continue watching' }).getAttribute('href'), `${shop}/pay?client_reference_id=${token}`);
     await page.screenshot({ path: `${ROOT}/tests/out/paywall.png` });

@@ -1,5 +1,5 @@
 // What an operator sees and steers: viewers' quality, a publisher's health, traces and metrics by OTLP, and content steering.
-// `E2E_QUIET=1` (nothing else runs) requires the quality figures to be within 5 % of the player's own.
+// `tests/run long goals` requires the quality figures to be within 5 % of the player's own.
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import http from 'node:http';
@@ -8,9 +8,11 @@ import { after, before, test } from 'node:test';
 import { launch, open, read, waitForFrames } from '../lib/browser.mjs';
 import { publishRtmp } from '../lib/encoders.mjs';
 import { ports, startNode } from '../lib/node.mjs';
+import { STRICT } from '../lib/options.mjs';
 import { openPlayer, servePlayers } from '../lib/players.mjs';
 import { Program } from '../lib/processes.mjs';
 import { checkScreen } from '../lib/screens.mjs';
+import { OTLP } from '../lib/tools.mjs';
 import { OUT, report, until } from '../lib/wait.mjs';
 
 const CONFIG = path.join(OUT, 'operations.toml');
@@ -24,7 +26,7 @@ let [browser, players, receiver, origin, relay, settings] = [];
 before(async () => {
   const [otlp, hookPort] = [await ports(), await ports()];
   hook.listen(hookPort, '127.0.0.1');
-  receiver = new Program('operations-otlp', 'python3', [path.join(import.meta.dirname, '../lib/otlp.py'), otlp], { PYTHONPATH: process.env.E2E_OTLP });
+  receiver = new Program('operations-otlp', 'python3', [path.join(import.meta.dirname, '../lib/otlp.py'), otlp], { PYTHONPATH: OTLP });
   settings = `[telemetry]\notlp = "http://127.0.0.1:${otlp}"\nheaders = ["api-key: 7"]\ninterval = "2s"
 [[webhooks]]\nurl = "http://127.0.0.1:${hookPort}"\nevents = ["publisher.unhealthy"]\n[cluster]\nrelay_secret = "a-secret-for-relays"\n`;
   fs.writeFileSync(CONFIG, settings);
@@ -114,11 +116,11 @@ for (const mode of ['events', 'headers']) {
     encoder.child.kill('SIGCONT');
     const frames = await page.evaluate(() => window.seen.frames.length);
     const own = await until('it has played on', () => page.evaluate((least) => window.seen.frames.length > least && window.own(),
-      frames + (process.env.E2E_QUIET ? 600 : 60)), 40_000);
+      frames + (STRICT ? 600 : 60)), 40_000);
     const { quality } = await origin.api(`/api/v1/streams/${stream}`);
     report(`quality-${mode}`, Object.fromEntries(Object.keys(own).map((key) => [key, [Math.round(own[key]), quality[key]]])));
     assert.ok(quality.starts === 1 && quality.rebuffers > 0 && quality.rebuffering_ms > 0 && quality.latency_ms > 0 && quality.bitrate > 0, JSON.stringify(quality));
-    if (!process.env.E2E_QUIET) return;
+    if (!STRICT) return;
     // Requests alone cannot time a start.
     for (const key of Object.keys(own).slice(mode === 'events' ? 0 : 1)) assert.ok(Math.abs(quality[key] / own[key] - 1) <= 0.05, key);
   });

@@ -9,6 +9,7 @@ import { eventOf, openSite } from '../lib/library.mjs';
 import { startNode } from '../lib/node.mjs';
 import { openPlayer, servePlayers } from '../lib/players.mjs';
 import { checksums, download, downloadText, scratchFolder, send, serve } from '../lib/services.mjs';
+import { STATIC_FFMPEG } from '../lib/tools.mjs';
 import { until } from '../lib/wait.mjs';
 
 const [KEY_ID, KEY] = ['00112233445566778899aabbccddeeff', '0f0e0d0c0b0a09080706050403020100'];
@@ -103,7 +104,7 @@ for (const scheme of ['cbcs', 'cenc']) {
       const decoded = (bytes, key) => {
         fs.writeFileSync(`${folder}/segment.mp4`, bytes);
         try {
-          return checksums(`${key ? `-decryption_key ${key} ` : ''}-i ${folder}/segment.mp4`, { map, program: process.env.E2E_FFMPEG });
+          return checksums(`${key ? `-decryption_key ${key} ` : ''}-i ${folder}/segment.mp4`, { map, program: STATIC_FFMPEG });
         } catch {
           return [];
         }

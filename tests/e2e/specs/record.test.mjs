@@ -8,13 +8,15 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { launch, open } from '../lib/browser.mjs';
 import { publishRtmp } from '../lib/encoders.mjs';
 import { ports, startCluster, startNode } from '../lib/node.mjs';
+import { STRICT } from '../lib/options.mjs';
 import { openPlayer, servePlayers } from '../lib/players.mjs';
 import { Program } from '../lib/processes.mjs';
-import { PEERS, checksums, download, downloadText, ffmpeg, scratchFolder, send, serve } from '../lib/services.mjs';
+import { checksums, download, downloadText, ffmpeg, scratchFolder, send, serve } from '../lib/services.mjs';
+import { PEERS } from '../lib/tools.mjs';
 import { OUT, until } from '../lib/wait.mjs';
 
 /** A day in miniature has 24 short broadcasts, and the storage is away for several of them. */
-const BROADCASTS = process.env.E2E_QUIET ? 24 : 4;
+const BROADCASTS = STRICT ? 24 : 4;
 const SMALL = { size: '320x180', gop: 30, more: ['-b:v', '300k'] };
 const fixture = { sockets: new Set(), isAway: false, nodes: [] };
 const folder = scratchFolder();

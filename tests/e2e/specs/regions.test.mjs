@@ -1,5 +1,5 @@
 // Nine nodes in three regions, started with the commands of `docs/regions.md`. Chromium plays by WHEP and by HTTP
-// from a relay below another relay. This is heavy for a small machine, so it runs only with `E2E_REGIONS=1`.
+// from a relay below another relay. This is heavy for a small machine, so only `tests/run long regions-play` runs it.
 // Node failures in such a network are tested in `tests/tests/regions`.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
@@ -9,6 +9,7 @@ import path from 'node:path';
 import { after, test } from 'node:test';
 import { launch, open, read, sampleLatency } from '../lib/browser.mjs';
 import { BINARY, ROOT } from '../lib/node.mjs';
+import { LONG } from '../lib/options.mjs';
 import { Program } from '../lib/processes.mjs';
 import { playAll, publishPattern } from '../lib/fixture.mjs';
 import { OUT, percentile, report, until } from '../lib/wait.mjs';
@@ -60,7 +61,7 @@ async function nodes() {
   assert.ok(shell.alive, shell.log());
 }
 
-const skip = !process.env.E2E_REGIONS && 'set E2E_REGIONS=1';
+const skip = !LONG && 'run by tests/run long regions-play';
 test('Chromium plays from a relay below a relay, by WHEP and by HTTP', { skip, timeout: 300_000 }, async () => {
   await network();
   await nodes();

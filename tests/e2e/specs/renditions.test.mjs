@@ -1,5 +1,5 @@
 // Transcoded renditions in real players: repairs for WebRTC, and switches over a ladder, at a relay two hops away.
-// `E2E_QUIET=1` also fails on a freeze between running renditions, and tests two viewers on one link for a minute.
+// `tests/run long goals` also fails on a freeze between running renditions, and tests two viewers on one link for a minute.
 import assert from 'node:assert/strict';
 import path from 'node:path';
 import { after, before, test } from 'node:test';
@@ -7,6 +7,7 @@ import { assertAdapts, assertShare } from '../lib/adaptation.mjs';
 import { open, waitForFrames } from '../lib/browser.mjs';
 import { publishAs } from '../lib/encoders.mjs';
 import { playAll, useFixture } from '../lib/fixture.mjs';
+import { STRICT } from '../lib/options.mjs';
 import { openPlayer, servePlayers } from '../lib/players.mjs';
 import { startRelays } from '../lib/relays.mjs';
 import { summary } from '../lib/starts.mjs';
@@ -50,7 +51,7 @@ test('B-frames, H.265 and AV1 play by WHEP without any configuration', async () 
 });
 
 test('HLS and DASH players switch down and up over a ladder', async () => {
-  const runs = [['hls.js', 'hls'], ['shaka', 'hls'], ['dash.js', 'dash'], ...(process.env.E2E_QUIET ? [['shaka', 'dash']] : [])];
+  const runs = [['hls.js', 'hls'], ['shaka', 'hls'], ['dash.js', 'dash'], ...(STRICT ? [['shaka', 'dash']] : [])];
   for (const [player, format] of runs) {
     // A stream for each, so that every player has to start the middle rendition.
     const stream = `ladder/${player}-${format}`;
@@ -76,7 +77,7 @@ test('HLS and DASH players switch down and up over a ladder', async () => {
       return freezes;
     };
     const freezes = await switchOver('starting', [270, 180, 360]);
-    if (process.env.E2E_QUIET) {
+    if (STRICT) {
       freezes.push(...await switchOver('running', [270, 180, 270, 360, 180, 360]));
       assert.deepEqual(freezes, []);
     }
@@ -97,7 +98,7 @@ test("a relay's WHEP viewer follows its link down and up the ladder", async () =
   };
   const page = await play('whep');
   await assertAdapts('ladder', relay, page, [640, 320]);
-  if (process.env.E2E_QUIET) await assertShare('ladder', relay, [page, await play('second')], 1500);
+  if (STRICT) await assertShare('ladder', relay, [page, await play('second')], 1500);
 
   const overview = await fixture.open('overview', '/');
   await overview.getByText('270p ').first().waitFor();

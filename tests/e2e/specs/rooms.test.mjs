@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { open, waitForFrames } from '../lib/browser.mjs';
 import { useFixture } from '../lib/fixture.mjs';
 import { startCluster } from '../lib/node.mjs';
+import { STRICT } from '../lib/options.mjs';
 import { SIZES, checkScreen } from '../lib/screens.mjs';
 import { percentile, report, until } from '../lib/wait.mjs';
 
@@ -85,7 +86,7 @@ test('two players at different latencies show a message beside the same frame', 
   const figures = { framesApartMs: { p50: percentile(frames, 0.5), max: Math.max(...frames) }, shownApartMs: percentile(times, 0.5) };
   report('rooms-in-step', figures);
   assert.ok(figures.framesApartMs.p50 < figures.shownApartMs / 2, 'each page waits for its own video');
-  if (process.env.E2E_QUIET) assert.ok(figures.framesApartMs.max <= APART_MAX_MS);
+  if (STRICT) assert.ok(figures.framesApartMs.max <= APART_MAX_MS);
 });
 
 test('the auction page goes on after its node dies, with the bid that was under way', async (t) => {

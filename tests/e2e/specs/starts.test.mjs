@@ -1,31 +1,29 @@
 // HLS players start at random moments of a segment: each must show the full frame rate and keep requesting media.
 //
-// `STARTS=20 tests/e2e/run starts` is the full series: 20 starts of each player with each source, on an idle machine
-// and with two busy loops beside the browser. `STARTS_PLAYERS`, `STARTS_SOURCES` and `STARTS_LOADS` select a subset, as
-// in `STARTS_PLAYERS=hls.js,shaka`. Without `STARTS` there are only a few starts.
+// `tests/run long starts` is the full series: 20 starts of each player with each source, on an idle machine and with
+// two busy loops beside the browser. Otherwise there are only a few starts.
 import assert from 'node:assert/strict';
 import os from 'node:os';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { launch } from '../lib/browser.mjs';
 import { publishRtmp } from '../lib/encoders.mjs';
+import { LONG, countOr, selected } from '../lib/options.mjs';
 import { PLAYERS, servePlayers } from '../lib/players.mjs';
 import { Program } from '../lib/processes.mjs';
 import { publishPattern, useFixture } from '../lib/fixture.mjs';
 import { fault, formatStart, startOnce } from '../lib/starts.mjs';
 import { report } from '../lib/wait.mjs';
 
-const fullSeries = process.env.STARTS !== undefined;
-const count = Number(process.env.STARTS ?? 1);
-const chosen = (name, usual) => process.env[`STARTS_${name}`]?.split(',') ?? usual;
+const count = countOr(1);
 /**
  * Players at a time. The full series gives each idle start two cores, since its frame rate and latency are published.
  * Busy starts only have to keep requesting media, and a second player just adds to their load.
  */
-const atOnce = (load) => (fullSeries && load === 'idle' ? Math.max(1, Math.floor(os.availableParallelism() / 2)) : 2);
+const atOnce = (load) => (LONG && load === 'idle' ? Math.max(1, Math.floor(os.availableParallelism() / 2)) : 2);
 const FPS = 30;
 /** The frame rate that a start is judged by. Two players at once get too little CPU to present every frame. */
-const expectedFps = (load) => (load === 'busy' ? 0 : fullSeries ? FPS : FPS * 2 / 3);
+const expectedFps = (load) => (load === 'busy' ? 0 : LONG ? FPS : FPS * 2 / 3);
 /** Time for the playlist to reach the length that players need to start. */
 const FILLED_MS = 8000;
 /** One start in this many may fail, and always at least one. */
@@ -57,8 +55,12 @@ function busyLoops() {
   return () => Promise.all(loops.map((loop) => loop.stop()));
 }
 
-for (const load of chosen('LOADS', fullSeries ? ['idle', 'busy'] : ['idle'])) {
-  for (const source of chosen('SOURCES', fullSeries ? Object.keys(SOURCES) : ['demo', 'ffmpeg'])) {
+const [loads, sources, playerNames] = LONG
+  ? selected(['idle', 'busy'], Object.keys(SOURCES), PLAYERS)
+  : [['idle'], ['demo', 'ffmpeg'], PLAYERS];
+
+for (const load of loads) {
+  for (const source of sources) {
     test(`players start well: ${source} as publisher, machine ${load}`, async () => {
       const stream = source === 'demo' ? 'demo' : `starts/${source}-${load}`;
       const end = await SOURCES[source](stream);
@@ -67,7 +69,7 @@ for (const load of chosen('LOADS', fullSeries ? ['idle', 'busy'] : ['idle'])) {
       const quiet = load === 'busy' ? busyLoops() : () => {};
       const browser = await launch({ nice: load === 'busy' });
       const seen = [];
-      const queue = Array.from({ length: count }, () => chosen('PLAYERS', PLAYERS)).flat();
+      const queue = Array.from({ length: count }, () => playerNames).flat();
       const startAll = async () => {
         for (let player = queue.shift(); player; player = queue.shift()) {
           const start = await startOnce(browser, players, player, `${fixture.node.url}/hls/${stream}/index.m3u8`);

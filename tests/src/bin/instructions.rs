@@ -1,4 +1,4 @@
-//! `instructions PATH TIMES` runs one hot path repeatedly, so that `tests/guard/run` can count its
+//! `instructions PATH TIMES` runs one hot path repeatedly, so that `tests/run guard` can count its
 //! instructions.
 #![allow(clippy::disallowed_methods, reason = "an origin for virtual time")]
 

@@ -163,7 +163,7 @@ impl Drop for Fleet {
                     tail(&member.log())
                 );
             }
-            if std::env::var_os("CLUSTER_KEEP").is_some() {
+            if crate::options::keeps_files() {
                 eprintln!("files are kept in {}", self.folder.display());
                 return;
             }

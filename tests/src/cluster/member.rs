@@ -565,7 +565,7 @@ impl Drop for Trio {
             for member in &self.members {
                 eprintln!("log of node {}:\n{}", member.index + 1, tail(&member.log()));
             }
-            if std::env::var_os("CLUSTER_KEEP").is_some() {
+            if crate::options::keeps_files() {
                 eprintln!("files are kept in {}", self.folder.display());
                 return;
             }

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use headwater_tests::cluster::member::until;
-use headwater_tests::timing::is_strict;
+use headwater_tests::options::is_strict;
 use headwater_tests::webrtc::{Codec, Viewer};
 
 use crate::pebble::Pebble;

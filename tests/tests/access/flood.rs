@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use headwater_tests::timing::{env_or, is_strict};
+use headwater_tests::options::{is_strict, seconds_or};
 use tokio::net::TcpSocket;
 use tokio_rustls::rustls::ClientConfig;
 
@@ -59,7 +59,7 @@ async fn a_flood_from_one_address_harms_no_other_viewer() {
     players.report("before the flood");
     let before = resident_kib(node.pid().unwrap());
 
-    let end = Instant::now() + Duration::from_secs(env_or("FLOOD_SECONDS", 5).into());
+    let end = Instant::now() + Duration::from_secs(seconds_or(5).into());
     let flooders = [200, 200, 200, 200, 0, 0, 0, 0].map(|requests| {
         let (config, token) = (https::trusting(&root, "h2"), Key::eddsa().viewer("flood"));
         tokio::spawn(async move {

@@ -1,10 +1,7 @@
 //! Access control and TLS, with nodes as real processes, real encoders, nginx and Debian's `pebble`
 //! as the ACME server. The operator's own services are small HTTP servers in the test.
 //!
-//! ```text
-//! cargo nextest run --workspace -E 'binary(access)' --no-capture
-//! FLOOD_SECONDS=30    how long one address floods the node (5)
-//! ```
+//! `tests/run long flood` floods the node for longer.
 #![allow(clippy::unwrap_used, reason = "a test's helpers fail by panicking")]
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 #![allow(clippy::print_stdout, reason = "the tests report what they measure")]

@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use headwater_tests::cluster::member::{TIMEOUT, until};
 use headwater_tests::cluster::{Clip, Member, Publisher, Recorder, Trio, claims};
 use headwater_tests::conformance::client::Client;
-use headwater_tests::timing::env_or;
+use headwater_tests::options::count_or;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
@@ -38,7 +38,7 @@ async fn no_acknowledged_claim_is_lost_when_all_nodes_are_killed_at_once() {
     let recorder = Recorder::start(&trio.members, STREAM);
     let (mut before, mut recovery) = (Granted::new(), Vec::new());
     let acknowledged = Acknowledged::default();
-    for round in 1..=env_or("CLUSTER_BLACKOUTS", 2) {
+    for round in 1..=count_or(2) {
         recorder.advance_all(0..3, 5).await.expect("every node serves the stream");
         let newest: Vec<_> =
             (0..3).map(|node| recorder.ledger.lock().newest(node, "video")).collect();

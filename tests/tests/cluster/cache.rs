@@ -9,7 +9,7 @@ use headwater_tests::cluster::member::until;
 use headwater_tests::cluster::{Clip, Member, Trio};
 use headwater_tests::conformance::client::Client;
 use headwater_tests::conformance::playlist::Playlist;
-use headwater_tests::timing::{env_or, percentile};
+use headwater_tests::timing::percentile;
 
 const STREAM: &str = "live/cam";
 /// Parts that each viewer watches.
@@ -97,7 +97,7 @@ async fn check_coalescing(kind: Kind) {
     let cache = Cache::start(kind, [relays[0].http, relays[1].http]).await.expect("a cache");
 
     let before = served(relays).await;
-    let viewers = env_or("CLUSTER_CACHED_VIEWERS", 30);
+    let viewers: u32 = 30;
     let client = || Client::new(format!("http://{}", cache.http));
     let watching: Vec<_> = (0..viewers).map(|_| tokio::spawn(watch(client()))).collect();
     let mut all = Vec::new();

@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 use headwater_tests::cluster::member::until;
 use headwater_tests::cluster::viewers::STALL_UNNOTICED;
 use headwater_tests::cluster::{Clip, Publisher, Recorder, Trio, Viewers, claims};
-use headwater_tests::timing::{env_or, with_slack};
+use headwater_tests::options::{count_or, is_long};
+use headwater_tests::timing::with_slack;
 
 use crate::{STALL_MAX, assert_consistent, claims_within, report};
 
@@ -22,7 +23,7 @@ async fn a_stream_survives_its_owners_death_and_is_unaffected_by_a_leaders() {
     let publisher = Publisher::start(&clip, urls, 0);
     trio.owner(STREAM).await.expect("the stream is published");
     // This many LL-HLS viewers and as many WHEP viewers, spread over the nodes.
-    let crowd = env_or("CLUSTER_VIEWERS", 3) as usize;
+    let crowd = if is_long() { 20 } else { 3 };
     let recorder = Recorder::crowd(&trio.members, STREAM, crowd);
     recorder.advance_all(0..3, 10).await.expect("every node serves the stream");
     let mut viewers = Viewers::join(&trio.members, STREAM, (0..crowd).map(|viewer| viewer % 3))
@@ -36,7 +37,7 @@ async fn a_stream_survives_its_owners_death_and_is_unaffected_by_a_leaders() {
 
 async fn kill_owners(trio: &mut Trio, recorder: &Recorder, viewers: &mut Viewers) {
     let (mut freezes, mut whep) = (Vec::new(), Vec::new());
-    for kill in 1..=env_or("CLUSTER_KILLS", 2) {
+    for kill in 1..=count_or(2) {
         let owner = trio.owner(STREAM).await.expect("an owner");
         let leads = trio.leader().await.expect("a leader") == owner;
         let rest: Vec<usize> = (0..3).filter(|index| *index != owner).collect();
@@ -76,7 +77,7 @@ async fn kill_leaders(
     viewers: &mut Viewers,
 ) {
     let (mut freezes, mut again) = (Vec::new(), Vec::new());
-    for kill in 1..=env_or("CLUSTER_LEADER_KILLS", 1) {
+    for kill in 1..=count_or(1) {
         let leader = trio.leader().await.expect("a leader");
         let rest: Vec<usize> = (0..3).filter(|index| *index != leader).collect();
         if trio.owner(STREAM).await.expect("an owner") == leader {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use headwater_tests::cluster::member::until;
 use headwater_tests::cluster::{Clip, Publisher, Recorder, Trio};
-use headwater_tests::timing::env_or;
+use headwater_tests::options::is_long;
 
 use crate::{WITHDRAWN, assert_consistent};
 
@@ -22,7 +22,7 @@ async fn a_paused_owner_is_fenced_and_no_uri_has_two_versions() {
     trio.owner(STREAM).await.expect("the stream is published");
     let recorder = Recorder::start(&trio.members, STREAM);
     recorder.advance_all(0..3, 10).await.expect("every node serves the stream");
-    let freeze = Duration::from_secs(env_or("CLUSTER_FREEZE_SECONDS", 3).into());
+    let freeze = Duration::from_secs(if is_long() { 10 } else { 3 });
     for _ in 0..3 {
         // On a busy machine another node may have been declared dead, so look up the owner.
         let owner = trio.owner(STREAM).await.expect("an owner");

@@ -2,23 +2,8 @@
 //! partitions, clock jumps, bad disks, relays. A recorder fetches everything that the nodes serve:
 //! no URI may ever have two versions, and no sequence number may decrease.
 //!
-//! The default runs are short. For long runs, set these variables (defaults in parentheses):
-//! ```text
-//! cargo nextest run -p headwater-tests -E 'binary(cluster)' -j 1 --no-capture
-//! CLUSTER_KILLS=20            SIGKILLs of an owner (2)
-//! CLUSTER_VIEWERS=20          LL-HLS viewers, and as many WHEP viewers, during the kills (3)
-//! CLUSTER_LEADER_KILLS=20     SIGKILLs of a leader that owns no stream (1)
-//! CLUSTER_FREEZE_SECONDS=10   how long an owner is paused with SIGSTOP (3)
-//! CLUSTER_BLACKOUTS=10        how often all nodes are killed at once during claims (2)
-//! CLUSTER_CACHED_VIEWERS=200  viewers behind a cache (30)
-//! CLUSTER_ROOM_KILLS=10       auctions in which the owner and then the leader are killed (1)
-//! CLUSTER_STORM_SECONDS=1800  bids while disks fill, files rot and origins are replaced (15)
-//! CLUSTER_STRICT=1            enforce time limits without slack; needs an idle machine
-//! CLUSTER_KEEP=1              keep the nodes' directories and logs when a test fails
-//! ```
-//! The tests need `target/debug/headwater` (or `E2E_HEADWATER`) and the static ffmpeg of
-//! `tests/run` (or `E2E_FFMPEG`). The partition and full-disk tests need root; without it they
-//! fail, or are skipped if `TESTS_MAY_SKIP=1`.
+//! The default runs are short; `tests/run long` has `cluster`, `auction` and `storm`. The partition
+//! and full-disk tests need root.
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 #![allow(clippy::print_stdout, reason = "a silent run looks hung")]
@@ -48,7 +33,8 @@ use std::time::Duration;
 
 use headwater_tests::cluster::Recorder;
 use headwater_tests::cluster::member::TIMEOUT;
-use headwater_tests::timing::{is_strict, percentile};
+use headwater_tests::options::is_strict;
+use headwater_tests::timing::percentile;
 
 /// Maximum stall for a viewer on another node when the owner dies, including the publisher's
 /// reconnect.

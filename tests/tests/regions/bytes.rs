@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use headwater_tests::namespace::run_isolated;
-use headwater_tests::timing::env_or;
+use headwater_tests::options::seconds_or;
 
 use crate::Scenario;
 
@@ -15,7 +15,7 @@ fn nine_nodes_in_three_regions_serve_the_same_bytes_while_relays_die_and_drain()
 
 async fn same_bytes() {
     let mut scenario = Scenario::start().await;
-    let length = Duration::from_secs(env_or("REGIONS_SECONDS", 12).into());
+    let length = Duration::from_secs(seconds_or(12).into());
     let began = Instant::now();
     let (killed, drained) =
         (scenario.fleet.index_of("b1").expect("b1"), scenario.fleet.index_of("b2").expect("b2"));

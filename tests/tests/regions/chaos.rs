@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use headwater_tests::cluster::Member;
 use headwater_tests::namespace::run_isolated;
+use headwater_tests::options::{seconds_or, seed_or};
 use headwater_tests::random::Random;
-use headwater_tests::timing::env_or;
 use headwater_tests::wan::link::Fault;
 
 use crate::{BETWEEN_REGIONS, NODES, Scenario};
@@ -36,10 +36,10 @@ fn memory_mib(scenario: &Scenario) -> Vec<u64> {
 
 async fn chaos() {
     let mut scenario = Scenario::prepared(Member::use_fake_clock).await;
-    let seed = env_or("REGIONS_SEED", 1);
+    let seed = seed_or(1);
     let mut random = Random(seed.into());
     let began = Instant::now();
-    let length = Duration::from_secs(env_or("REGIONS_CHAOS_SECONDS", 60).into());
+    let length = Duration::from_secs(seconds_or(60).into());
     let mut number = 0;
     while began.elapsed() < length {
         number += 1;

@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 use headwater_tests::cluster::Viewers;
 use headwater_tests::cluster::member::{POLL_INTERVAL, TIMEOUT};
 use headwater_tests::namespace::run_isolated;
-use headwater_tests::timing::{env_or, percentile, with_slack};
+use headwater_tests::options::count_or;
+use headwater_tests::timing::{percentile, with_slack};
 use serde_json::Value;
 
 use crate::{STREAM, Scenario};
@@ -70,7 +71,7 @@ async fn killed_gateways() {
     let mut viewers =
         Viewers::join(&scenario.fleet.members, STREAM, relays).await.expect("viewers");
     let (mut freezes, mut whep) = (Vec::new(), Vec::new());
-    for kill in 1..=env_or("REGIONS_KILLS", 1) {
+    for kill in 1..=count_or(1) {
         let (victim, children) = gateway(&scenario).await;
         viewers.stalls().await.expect("all viewers receive media");
         let killed = Instant::now();

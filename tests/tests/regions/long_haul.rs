@@ -7,7 +7,7 @@ use headwater_tests::cluster::fleet::{NodeSpec, origin, relay};
 use headwater_tests::cluster::member::Member;
 use headwater_tests::cluster::{Clip, Fleet, Publisher, Recorder};
 use headwater_tests::namespace::run_isolated;
-use headwater_tests::timing::{env_or, with_slack};
+use headwater_tests::timing::with_slack;
 use serde_json::Value;
 
 use crate::{BETWEEN_REGIONS, INSIDE_REGION};
@@ -49,8 +49,7 @@ async fn many_streams() {
     let fleet = Fleet::start(&NODES, links, &[]).await.expect("two nodes");
     let (owner, relay) = (&fleet.members[0], &fleet.members[1]);
     let clip = Arc::new(Clip::typical().await.expect("a clip"));
-    let names: Vec<_> =
-        (1..=env_or("REGIONS_STREAMS", 10)).map(|number| format!("live/{number}")).collect();
+    let names: Vec<_> = (1..=10).map(|number| format!("live/{number}")).collect();
     let publish = |name: &String| Publisher::start(&clip, vec![owner.rtmp_url(name)], 0);
     let publishers: Vec<_> = names.iter().map(publish).collect();
     let recorders: Vec<_> =

@@ -3,21 +3,8 @@
 //! everything that the nodes serve: no URI may have two versions, and no sequence number may
 //! decrease.
 //!
-//! The tests are too heavy for a small machine, so they are ignored by default. Run them one at a
-//! time; these variables lengthen them (defaults in parentheses):
-//! ```text
-//! cargo nextest run -p headwater-tests -E 'binary(regions)' --run-ignored only -j 1 --no-capture
-//! REGIONS_SECONDS=300        duration of the byte comparison (12)
-//! REGIONS_KILLS=20           SIGKILLs of a gateway (1)
-//! REGIONS_RESTARTS=2         rolling restarts of a region (1)
-//! REGIONS_CUTS=2             partitions of a region (1)
-//! REGIONS_STREAMS=20         concurrent streams on the long-haul link (10)
-//! REGIONS_CHAOS_SECONDS=1800 duration of random faults, one every 20 s (60)
-//! CLUSTER_STRICT=1           enforce time limits without slack; needs an idle machine
-//! CLUSTER_KEEP=1             keep the nodes' directories and logs when a test fails
-//! ```
-//! They need root, `ip`, Debian's faketime, `target/debug/headwater` (or `E2E_HEADWATER`) and the
-//! static ffmpeg of `tests/run` (or `E2E_FFMPEG`).
+//! The tests are too heavy for a small machine, so they are ignored by default. `tests/run long`
+//! runs them one at a time, as `regions`, `gateway` and `chaos`. They need root.
 #![cfg(target_os = "linux")]
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use headwater_tests::namespace::run_isolated;
-use headwater_tests::timing::env_or;
+use headwater_tests::options::count_or;
 use headwater_tests::wan::link::Fault;
 
 use crate::{Scenario, gateway};
@@ -41,7 +41,7 @@ async fn detours() {
 
 async fn cuts() {
     let scenario = Scenario::start().await;
-    for cut in 1..=env_or("REGIONS_CUTS", 1) {
+    for cut in 1..=count_or(1) {
         for other in ["a", "c"] {
             scenario.fleet.network.fault("b", other, Fault::Cut).expect("two regions");
         }

@@ -4,7 +4,8 @@
 use std::time::{Duration, Instant};
 
 use headwater_tests::namespace::run_isolated;
-use headwater_tests::timing::{env_or, with_slack};
+use headwater_tests::options::count_or;
+use headwater_tests::timing::with_slack;
 
 use crate::Scenario;
 
@@ -26,7 +27,7 @@ async fn restarts() {
         .filter(|at| scenario.fleet.specs[*at].region == "b")
         .collect();
     let mut longest = Duration::ZERO;
-    for round in 1..=env_or("REGIONS_RESTARTS", 1) {
+    for round in 1..=count_or(1) {
         for index in relays.clone() {
             let (name, began) = (scenario.fleet.specs[index].name, Instant::now());
             let output = scenario.fleet.members[0].command(&format!("cluster drain {name}")).await;

@@ -1,8 +1,7 @@
 //! Soak test with SRT, RTMP and WHIP publishers that are killed and reconnect. WHEP and LL-HLS
 //! viewers must keep playing, and the server must not drop media or leak memory or descriptors.
 //!
-//! The default run is short. The long run has 30 WHEP and 60 LL-HLS viewers:
-//! `SOAK_SECONDS=600 cargo nextest run --release -E 'binary(soak)' --no-capture`
+//! The default run is short. `tests/run long soak` has 30 WHEP and 60 LL-HLS viewers.
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 #![allow(clippy::print_stdout, reason = "a silent run looks hung")]
@@ -15,6 +14,7 @@ use std::time::{Duration, Instant};
 
 use encoders::{Clips, Encoder, Protocol};
 use headwater_tests::node::Node;
+use headwater_tests::options::{is_long, seconds_or};
 use process::Usage;
 use viewers::{HlsViewers, WhepViewers};
 
@@ -31,19 +31,19 @@ struct Size {
 }
 
 impl Size {
-    fn from_env() -> Self {
-        match std::env::var("SOAK_SECONDS").ok().and_then(|text| text.parse().ok()) {
-            Some(seconds) => {
-                Self { time: Duration::from_secs(seconds), whep_each: 10, hls_each: 20, long: true }
-            }
-            None => Self { time: Duration::from_secs(24), whep_each: 2, hls_each: 2, long: false },
+    fn from_options() -> Self {
+        let time = Duration::from_secs(seconds_or(24).into());
+        if is_long() {
+            Self { time, whep_each: 10, hls_each: 20, long: true }
+        } else {
+            Self { time, whep_each: 2, hls_each: 2, long: false }
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn viewers_keep_playing_and_nothing_leaks_while_every_publisher_is_killed_once() {
-    let size = Size::from_env();
+    let size = Size::from_options();
     let clips = Clips::create().await.expect("clips to publish");
     // Idle connections are not leaks: they must time out before descriptors are counted.
     let settings = [("LOG__FILTER", "warn"), ("LIMITS__HTTP_IDLE_TIMEOUT", "8s")];

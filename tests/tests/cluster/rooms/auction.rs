@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use headwater_tests::cluster::member::until;
 use headwater_tests::cluster::{Clip, Publisher, Trio};
+use headwater_tests::options::count_or;
 use headwater_tests::random::Random;
-use headwater_tests::timing::env_or;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
@@ -67,7 +67,7 @@ async fn no_acknowledged_bid_is_lost_when_the_owner_and_then_the_leader_die() {
     let _publisher =
         Publisher::start(&clip, trio.members[..3].iter().map(|it| it.rtmp_url(ROOM)).collect(), 0);
     let nodes: Vec<_> = trio.members.iter().map(|member| member.http).collect();
-    for round in 0..env_or("CLUSTER_ROOM_KILLS", 1) {
+    for round in 0..count_or(1) {
         let (lot, accepted) = (format!("lot-{round}"), Arc::new(AtomicUsize::new(0)));
         let terms = json!({ "start": START, "increment": INCREMENT });
         operate(&trio.members[3], "PUT", &format!("{ROOM}/-/lots/{lot}"), &terms).await;

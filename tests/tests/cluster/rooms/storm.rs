@@ -9,6 +9,7 @@ use headwater_room::verify::verify;
 use headwater_tests::cluster::member::TIMEOUT;
 use headwater_tests::cluster::{Member, Trio};
 use headwater_tests::conformance::client::Client;
+use headwater_tests::options::seconds_or;
 use headwater_tests::random::Random;
 use headwater_tests::skip;
 use serde_json::{Value, json};
@@ -91,8 +92,7 @@ async fn replace(trio: &mut Trio, victim: usize) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_receipt_outlasts_full_disks_damage_and_replaced_origins() {
-    let seconds =
-        std::env::var("CLUSTER_STORM_SECONDS").map_or(15, |it| it.parse().expect("a number"));
+    let seconds = u64::from(seconds_or(15));
     let settings = [GUESTS, ("ROOMS__SUBJECT_RATE", "0"), ("ROOMS__UNWRITTEN", "300")];
     let mut trio = Trio::new("storm", &settings).expect("ports");
     let size = format!("{}m", 32 + seconds / 4);

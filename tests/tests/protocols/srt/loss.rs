@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use headwater_tests::timing::env_or;
+use headwater_tests::options::seconds_or;
 
 use super::listener::Listener;
 use super::programs::{Video, publish, succeeds};
@@ -22,8 +22,7 @@ async fn no_frame_is_lost_at_3_percent_loss_and_30_ms_of_jitter() {
         jitter: Duration::from_millis(30),
     };
     let proxy = Proxy::start(listener.address, link).await;
-    // `LOSS_SECONDS` sets the duration; the release check uses 60.
-    let count = env_or("LOSS_SECONDS", 10) * FRAME_RATE;
+    let count = seconds_or(10) * FRAME_RATE;
     // libsrt does not flush when a program exits, so send extra frames to cover the latency below.
     let sent = count + 4 * FRAME_RATE;
     // Time for many retransmissions at a round trip of 20 to 80 ms, even if the machine stalls.

@@ -1,0 +1,122 @@
+# shellcheck shell=bash
+# Installs the programs that tests need, unless they are there.
+
+as_root() {
+  if ((EUID == 0)); then "$@"; else sudo "$@"; fi
+}
+
+# need_apt COMMAND=PACKAGE… PACKAGE…: installs missing packages, detected by command or by name.
+need_apt() {
+  local pair packages=()
+  for pair in "$@"; do
+    if [[ $pair == *=* ]]; then
+      PATH=$PATH:/usr/sbin:/sbin command -v "${pair%%=*}" >/dev/null
+    else
+      dpkg-query --show --showformat='${db:Status-Status}' "$pair" 2>/dev/null | grep -qx installed
+    fi || packages+=("${pair#*=}")
+  done
+  ((${#packages[@]} == 0)) && return 0
+  echo "apt-get install ${packages[*]}"
+  if ! { as_root apt-get update -qq && as_root env DEBIAN_FRONTEND=noninteractive \
+    apt-get install -qq -y --no-install-recommends "${packages[@]}" >"$OUT/apt.log" 2>&1; }; then
+    tail -n 20 "$OUT/apt.log"
+    echo "could not install: ${packages[*]}"
+    return 1
+  fi
+}
+
+need_nextest() {
+  command -v cargo-nextest >/dev/null && return 0
+  echo "cargo install cargo-nextest (several minutes, once)"
+  CARGO_TARGET_DIR=$TOOLS/nextest-build cargo install --locked --quiet cargo-nextest
+}
+
+# conda-forge has a build of cargo-deny; compiling it takes several minutes.
+need_cargo_deny() {
+  command -v cargo-deny >/dev/null && return 0
+  if command -v micromamba >/dev/null; then
+    echo "micromamba create cargo-deny"
+    micromamba create --quiet --yes --prefix "$TOOLS/deny" --channel conda-forge cargo-deny=0.19 >/dev/null &&
+      return 0
+  fi
+  echo "cargo install cargo-deny (several minutes, once)"
+  CARGO_TARGET_DIR=$TOOLS/deny-build cargo install --locked --quiet --debug --root "$TOOLS/deny" cargo-deny@0.19.0
+}
+
+# A static ffmpeg with the WHIP muxer, which Debian's lacks. It comes inside a Python package.
+need_static_ffmpeg() {
+  local folder=$TOOLS/imageio-ffmpeg
+  if [[ ! -d $folder/imageio_ffmpeg ]]; then
+    echo "pip install imageio-ffmpeg"
+    python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore \
+      --no-deps --target "$folder" imageio-ffmpeg==0.8.1 || return 1
+  fi
+  ln -sf "$folder"/imageio_ffmpeg/binaries/ffmpeg-linux-* "$TOOLS/ffmpeg"
+  "$TOOLS/ffmpeg" -hide_banner -muxers | grep -qw whip ||
+    { echo "the static ffmpeg has no WHIP muxer"; return 1; }
+}
+
+# Programs of other projects that publish and play in `tests/matrix`.
+need_players() {
+  need_apt openssl=openssl mpv=mpv vlc=vlc-bin vlc-plugin-base gst-launch-1.0=gstreamer1.0-tools python3-gi \
+    gstreamer1.0-{plugins-base,plugins-good,plugins-bad,plugins-ugly,libav,nice} \
+    gir1.2-gst-plugins-b{ase,ad}-1.0 gir1.2-gst-rtsp-server-1.0 || return 1
+  [[ -d $TOOLS/aiortc ]] && return 0
+  # Later versions of cryptography bring OpenSSL 4, with which aiortc does not connect.
+  echo "pip install aiortc"
+  python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore \
+    --target "$TOOLS/aiortc.new" aiortc==1.16.0 cryptography==46.0.7 && mv "$TOOLS/aiortc.new" "$TOOLS/aiortc"
+}
+
+# OpenTelemetry's own definitions, which decode what the node exports.
+need_otlp() {
+  [[ -d $TOOLS/otlp ]] && return 0
+  echo "pip install opentelemetry-proto"
+  python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore \
+    --target "$TOOLS/otlp.new" opentelemetry-proto && mv "$TOOLS/otlp.new" "$TOOLS/otlp"
+}
+
+# Makes and reads SCTE-35 cues, and serves S3.
+need_python_peers() {
+  [[ -d $TOOLS/peers ]] && return 0
+  echo "pip install threefive moto"
+  python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore \
+    --target "$TOOLS/peers.new" threefive 'moto[s3]' flask flask-cors && mv "$TOOLS/peers.new" "$TOOLS/peers"
+}
+
+need_npm() {
+  local folder=$1
+  cmp -s "$folder/package-lock.json" "$folder/node_modules/.of-lock" && return 0
+  echo "npm ci in ${folder#"$ROOT"/}"
+  npm ci --prefix "$folder" --silent --no-audit --no-fund &&
+    cp "$folder/package-lock.json" "$folder/node_modules/.of-lock"
+}
+
+setup() {
+  need_apt cc=build-essential cmake=cmake nasm=nasm node=nodejs npm=npm &&
+    need_npm origin/web
+}
+
+need_encoders() {
+  need_apt ffmpeg=ffmpeg srt-live-transmit=srt-tools python3=python3 &&
+    { python3 -m pip --version >/dev/null 2>&1 || need_apt pip3=python3-pip; } &&
+    need_static_ffmpeg
+}
+
+setup_scripts() {
+  need_apt shellcheck=shellcheck && need_npm tests/lint
+}
+
+setup_lint() {
+  setup_scripts && need_cargo_deny
+}
+
+setup_unit() {
+  need_apt nft=nftables ip=iproute2 nginx=nginx-light varnishd=varnish \
+    strace=strace openssl=openssl faketime=faketime pebble=pebble && need_encoders
+}
+
+setup_e2e() {
+  need_apt chromium=chromium nft=nftables ip=iproute2 && need_encoders && need_players &&
+    need_otlp && need_python_peers && need_npm tests/e2e && need_npm tests/lint
+}

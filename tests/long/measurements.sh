@@ -1,0 +1,18 @@
+# shellcheck shell=bash
+# The figures of docs/performance.md that compare a release build with something else.
+
+# measure NAME FILE PACKAGE…: installs the packages, builds a release and runs the script.
+measure() {
+  step "set up $1" need_apt ip=iproute2 "${@:3}" || return
+  [[ -n ${E2E_HEADWATER:-} ]] || build_release || return
+  E2E_HEADWATER=${E2E_HEADWATER:-$CARGO_TARGET_DIR/release/headwater} node_script "$1" "$2"
+}
+
+describe 'long ladder-cost' '' '3 min' "Measures a ladder's CPU and quality beside ffmpeg's."
+run_long_ladder_cost() { measure ladder-cost tests/renditions/cost.mjs ffmpeg=ffmpeg; }
+
+describe 'long nginx' '' '3 min' 'Measures the CPU of an RTMP publisher and of a segment, beside nginx.'
+run_long_nginx() { measure nginx tests/nginx/cost.mjs ffmpeg=ffmpeg nginx=nginx-light libnginx-mod-rtmp wrk=wrk; }
+
+describe 'long rooms' '' '2 min' 'Measures bids beside the bare Raft log, and chat to 10,000 listeners.'
+run_long_rooms() { measure rooms tests/rooms/measure.mjs wrk=wrk; }

@@ -1,0 +1,66 @@
+# shellcheck shell=bash
+# Tests with browsers, encoders and players: the files of tests/e2e/specs.
+
+# These mostly wait and check neither frame rates nor latency, so the two lists run side by side.
+# Every other file runs with the machine to itself.
+E2E_FIRST=(reconnect dash)
+E2E_SECOND=(publisher events badlink access clockcode servers)
+SPEC_TIMEOUT_MS=900000
+
+describe e2e '[FILE…] --release' '35 min' \
+  'Browsers, encoders and players, as root. FILE is one of tests/e2e/specs, such as starts or latency.'
+run_e2e() {
+  local specs
+  if ((${#NAMES[@]})); then
+    mapfile -t specs < <(list_specs)
+    expect_names "${specs[@]}"
+    prepare_e2e && step e2e run_specs "${NAMES[@]}"
+  else
+    prepare_e2e && step e2e run_all_specs
+  fi
+}
+
+prepare_e2e() {
+  step "set up e2e" setup_e2e && build_node
+}
+
+list_specs() {
+  basename -s .test.mjs tests/e2e/specs/*.test.mjs
+}
+
+# run_specs NAME…: runs the files one after another, in a new network namespace.
+run_specs() {
+  local files=("${@/#/specs/}")
+  (cd tests/e2e && ./alone node --test --test-reporter=spec --test-concurrency=1 --test-timeout="$SPEC_TIMEOUT_MS" \
+    "${files[@]/%/.test.mjs}")
+}
+
+# first_try NAME…: notes the files that fail, and keeps their failures out of the totals.
+first_try() {
+  local name
+  for name in "$@"; do
+    run_specs "$name" | sed -u 's/^ℹ fail /ℹ failed at the first try /' || echo "$name" >>"$OUT/e2e-failed-once"
+  done
+}
+
+run_all_specs() {
+  local name rest=() again
+  for name in $(list_specs); do
+    [[ " ${E2E_FIRST[*]} ${E2E_SECOND[*]} " == *" $name "* ]] || rest+=("$name")
+  done
+  : >"$OUT/e2e-failed-once" || return
+
+  # Printed afterwards, so that the two reports do not interleave.
+  first_try "${E2E_SECOND[@]}" >"$OUT/e2e-second.log" 2>&1 &
+  first_try "${E2E_FIRST[@]}"
+  wait $! || return
+  cat "$OUT/e2e-second.log"
+  first_try "${rest[@]}"
+
+  # Browsers and encoders run in real time, so a machine that stalls for a second can fail a test.
+  mapfile -t again <"$OUT/e2e-failed-once" || return
+  if ((${#again[@]})); then
+    echo "FAILED ONCE, and now run a second time: ${again[*]}"
+    run_specs "${again[@]}"
+  fi
+}

@@ -1,0 +1,56 @@
+# shellcheck shell=bash
+# Formatters and linters.
+
+NPM_BIN=tests/lint/node_modules/.bin
+
+describe lint '' '5 min' 'fmt, scripts, cargo deny and clippy.'
+run_lint() {
+  run_fmt
+  lint_without_building
+  step clippy clippy
+}
+
+describe fmt '' '10 s' 'Checks the format of the Rust code.'
+run_fmt() {
+  step fmt cargo fmt --all --check
+}
+
+describe scripts '' '30 s' 'ESLint, tsc on the JSDoc types, and ShellCheck.'
+run_scripts() {
+  step "set up lint" setup_scripts && step scripts check_scripts
+}
+
+clippy() {
+  nice -n 19 cargo clippy --locked --quiet --workspace --all-targets -- -D warnings
+}
+
+lint_without_building() {
+  step "set up lint" setup_lint || return
+  step scripts check_scripts
+  step dependencies cargo deny --locked check --hide-inclusion-graph licenses bans sources
+}
+
+# Programs have no file extension, so they are found by their shebang.
+list_shell_scripts() {
+  local file
+  git ls-files --cached --others --exclude-standard '*.sh'
+  git grep -Il --untracked '^#!' | while IFS= read -r file; do
+    if head -n 1 "$file" | grep -qE '^#!.*\b(ba)?sh\b'; then echo "$file"; fi
+  done
+}
+
+# check NAME COMMAND…
+check() {
+  "${@:2}" && echo "$1: ok" && return
+  echo "$1: FAILED"
+  return 1
+}
+
+check_scripts() {
+  local scripts status=0
+  mapfile -t scripts < <(list_shell_scripts)
+  check eslint "$NPM_BIN/eslint" --config tests/lint/eslint.config.js --max-warnings 0 . || status=1
+  check tsc "$NPM_BIN/tsc" --project tests/lint || status=1
+  check "shellcheck (${#scripts[@]} scripts)" shellcheck "${scripts[@]}" || status=1
+  return "$status"
+}
