@@ -1,5 +1,5 @@
 //! Embeds the files under `web/` in a table that `src/assets.rs` includes, with gzipped copies of
-//! the larger ones, and joins the player library's modules into one file.
+//! the larger ones.
 
 use std::collections::hash_map::DefaultHasher;
 use std::fmt::Write as _;
@@ -19,8 +19,8 @@ const FETCHED: [(&str, &str); 2] = [
     ("vendor/hls.js.LICENSE.txt", "node_modules/hls.js/LICENSE"),
 ];
 
-/// The player library's entry module, and the name of the joined file.
-const LIBRARY: &str = "headwater.js";
+/// The player library as one file. It is committed, so that a build needs no npm.
+const LIBRARY: (&str, &str) = ("headwater.js", "dist/headwater.js");
 
 fn main() -> Result<(), Error> {
     let web = PathBuf::from(variable("CARGO_MANIFEST_DIR")?).join("web");
@@ -33,10 +33,8 @@ fn main() -> Result<(), Error> {
     }
     let fetched = FETCHED.map(|(name, path)| (name.to_owned(), web.join(path)));
     sources.extend(fetched.into_iter().filter(|(_, path)| path.is_file()));
-    let mut library = String::from("// Headwater's player library. MIT OR Apache-2.0.\n");
-    join_modules(&web.join("sdk"), LIBRARY, &mut Vec::new(), &mut library)?;
-    fs::write(out.join(LIBRARY), library)?;
-    sources.push((LIBRARY.to_owned(), out.join(LIBRARY)));
+    let (library, bundle) = LIBRARY;
+    sources.push((library.to_owned(), web.join(bundle)));
     sources.sort();
 
     let mut table = String::from("&[\n");
@@ -76,37 +74,6 @@ fn collect(web: &Path, folder: &str, into: &mut Vec<(String, PathBuf)>) -> Resul
         if served && entry.file_type()?.is_file() {
             let name = if folder.is_empty() { name } else { format!("{folder}/{name}") };
             into.push((name, entry.path()));
-        }
-    }
-    Ok(())
-}
-
-/// Appends a module after those that it imports, without comments, imports and its own exports.
-/// Top-level names must therefore be unique in the whole library.
-fn join_modules(
-    folder: &Path,
-    name: &str,
-    joined: &mut Vec<String>,
-    into: &mut String,
-) -> Result<(), Error> {
-    if joined.iter().any(|known| known == name) {
-        return Ok(());
-    }
-    joined.push(name.to_owned());
-    for line in fs::read_to_string(folder.join(name))?.lines() {
-        let code = line.trim_start();
-        if line.starts_with("import ") {
-            let imported = line.strip_suffix("';").and_then(|it| it.rsplit_once(" from './"));
-            let (_, imported) = imported.ok_or_else(|| {
-                Error::other(format!("{name}: write each import on one line: {line}"))
-            })?;
-            join_modules(folder, imported, joined, into)?;
-        } else if !code.is_empty()
-            && !["//", "/**", "* ", "*/"].iter().any(|it| code.starts_with(it))
-            && code != "*"
-        {
-            into.push_str(line.strip_prefix("export ").filter(|_| name != LIBRARY).unwrap_or(line));
-            into.push('\n');
         }
     }
     Ok(())

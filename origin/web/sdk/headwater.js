@@ -1,4 +1,5 @@
-// The library's entry. Nodes serve it, joined with all that it imports, as `/sdk/headwater.js`.
+// The library's entry. `tests/run format` bundles it as `../dist/headwater.js`, which nodes serve as
+// `/sdk/headwater.js`.
 import { HeadwaterPlayer } from './element.js';
 import { PlayerError } from './errors.js';
 import { Player } from './player.js';
