@@ -5,7 +5,12 @@ import { createHmac, randomUUID, timingSafeEqual } from 'node:crypto';
 import http from 'node:http';
 
 const {
-  PORT = '9000', STREAM_URL = 'http://127.0.0.1:8080/demo', PREVIEW_SECONDS = '30', PAYMENT_LINK, STRIPE_WEBHOOK_SECRET, PUBLISH_TOKEN,
+  PORT = '9000',
+  STREAM_URL = 'http://127.0.0.1:8080/demo',
+  PREVIEW_SECONDS = '30',
+  PAYMENT_LINK,
+  STRIPE_WEBHOOK_SECRET,
+  PUBLISH_TOKEN,
 } = process.env;
 if (!PAYMENT_LINK || !STRIPE_WEBHOOK_SECRET) {
   console.error('Set PAYMENT_LINK and STRIPE_WEBHOOK_SECRET.');
@@ -34,7 +39,10 @@ function page(cookies) {
   const viewer = previews.has(known) || paid.has(known) ? known : randomUUID();
   if (previews.size >= VIEWERS_MAX) previews.delete(previews.keys().next().value ?? '');
   previews.set(viewer, previews.get(viewer) ?? null);
-  const headers = { 'content-type': 'text/html', 'set-cookie': `viewer=${viewer}; Max-Age=31536000; HttpOnly; SameSite=Lax` };
+  const headers = {
+    'content-type': 'text/html',
+    'set-cookie': `viewer=${viewer}; Max-Age=31536000; HttpOnly; SameSite=Lax`,
+  };
   const body = `<!doctype html>
 <html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width"><title>Tonight's show</title>
 <script type="module" src="${stream.origin}/sdk/headwater.js"></script>
@@ -54,9 +62,14 @@ function decide({ action, path, token }) {
   if (!previews.has(token)) return { status: 403 };
   const ends = previews.get(token) ?? Date.now() + Number(PREVIEW_SECONDS) * 1000;
   previews.set(token, ends);
-  const offer = { reason: 'Your preview has ended. Get a ticket for the whole show.', url: `${PAYMENT_LINK}?client_reference_id=${token}` };
+  const offer = {
+    reason: 'Your preview has ended. Get a ticket for the whole show.',
+    url: `${PAYMENT_LINK}?client_reference_id=${token}`,
+  };
   const left = (ends - Date.now()) / 1000;
-  return left > 0 ? { status: 200, body: JSON.stringify({ ...offer, expires_in: left }) } : { status: 402, body: JSON.stringify(offer) };
+  return left > 0
+    ? { status: 200, body: JSON.stringify({ ...offer, expires_in: left }) }
+    : { status: 402, body: JSON.stringify(offer) };
 }
 
 /**
@@ -67,14 +80,24 @@ function decide({ action, path, token }) {
 function takePayment(header, body) {
   const fields = header.split(',').map((field) => field.split('='));
   const time = fields.find(([name]) => name === 't')?.[1];
-  const expected = createHmac('sha256', STRIPE_WEBHOOK_SECRET ?? '').update(`${time}.`).update(body).digest();
-  const isSigned = fields.filter(([name]) => name === 'v1').map(([, hex = '']) => Buffer.from(hex, 'hex'))
+  const expected = createHmac('sha256', STRIPE_WEBHOOK_SECRET ?? '')
+    .update(`${time}.`)
+    .update(body)
+    .digest();
+  const isSigned = fields
+    .filter(([name]) => name === 'v1')
+    .map(([, hex = '']) => Buffer.from(hex, 'hex'))
     .some((signature) => signature.length === expected.length && timingSafeEqual(signature, expected));
-  if (!isSigned || Math.abs(Date.now() / 1000 - Number(time)) > EVENT_AGE_MAX_SECONDS) return { status: 400, body: 'wrong signature' };
-  const { type, data: { object: session } } = JSON.parse(body.toString());
+  if (!isSigned || Math.abs(Date.now() / 1000 - Number(time)) > EVENT_AGE_MAX_SECONDS)
+    return { status: 400, body: 'wrong signature' };
+  const {
+    type,
+    data: { object: session },
+  } = JSON.parse(body.toString());
   // A bank transfer is paid only with the second kind.
   const isCheckout = ['checkout.session.completed', 'checkout.session.async_payment_succeeded'].includes(type);
-  if (isCheckout && session.payment_status !== 'unpaid' && session.client_reference_id) paid.add(session.client_reference_id);
+  if (isCheckout && session.payment_status !== 'unpaid' && session.client_reference_id)
+    paid.add(session.client_reference_id);
   return { status: 200 };
 }
 
@@ -85,14 +108,21 @@ function takePayment(header, body) {
 async function answer(request) {
   const route = `${request.method} ${request.url?.split('?')[0]}`;
   if (route === 'GET /') return page(request.headers.cookie ?? '');
-  if (!(Number(request.headers['content-length']) <= BODY_BYTES_MAX)) return { status: request.method === 'POST' ? 413 : 404 };
+  if (!(Number(request.headers['content-length']) <= BODY_BYTES_MAX))
+    return { status: request.method === 'POST' ? 413 : 404 };
   const body = Buffer.concat(await request.toArray());
   if (route === 'POST /auth') return decide(JSON.parse(body.toString()));
   if (route === 'POST /stripe') return takePayment(String(request.headers['stripe-signature']), body);
   return { status: 404 };
 }
 
-http.createServer(async (request, response) => {
-  const { status, headers, body } = await answer(request).catch((error) => ({ status: 400, headers: {}, body: String(error) }));
-  response.writeHead(status, headers).end(body);
-}).listen(Number(PORT), '127.0.0.1', () => console.log(`Open http://127.0.0.1:${PORT}/`));
+http
+  .createServer(async (request, response) => {
+    const { status, headers, body } = await answer(request).catch((error) => ({
+      status: 400,
+      headers: {},
+      body: String(error),
+    }));
+    response.writeHead(status, headers).end(body);
+  })
+  .listen(Number(PORT), '127.0.0.1', () => console.log(`Open http://127.0.0.1:${PORT}/`));

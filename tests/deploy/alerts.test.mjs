@@ -21,8 +21,25 @@ const fired = new Set();
 let [nodes, prometheus, api, browser, players, encoder] = [[]];
 
 function certify(days) {
-  execFileSync('openssl', ['req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-days', String(days), '-subj', '/CN=localhost',
-    '-keyout', `${folder}/new.pem`, '-out', `${folder}/new.pem`], { stdio: 'ignore' });
+  execFileSync(
+    'openssl',
+    [
+      'req',
+      '-x509',
+      '-newkey',
+      'rsa:2048',
+      '-nodes',
+      '-days',
+      String(days),
+      '-subj',
+      '/CN=localhost',
+      '-keyout',
+      `${folder}/new.pem`,
+      '-out',
+      `${folder}/new.pem`,
+    ],
+    { stdio: 'ignore' },
+  );
   fs.renameSync(`${folder}/new.pem`, `${folder}/certificate.pem`);
 }
 
@@ -30,18 +47,34 @@ before(async () => {
   execFileSync('promtool', ['check', 'rules', `${FILES}/alerts.yaml`]);
   certify(90);
   nodes = await startCluster('alerts', 2);
-  nodes.push(await startNode('alerts-3', { join: nodes[0], env: {
-    HEADWATER_LIMITS__SESSIONS: '1', HEADWATER_HTTP__TLS__CERTIFICATE: `${folder}/certificate.pem`, HEADWATER_HTTP__TLS__LISTEN: `127.0.0.1:${await ports()}`,
-  } }));
+  nodes.push(
+    await startNode('alerts-3', {
+      join: nodes[0],
+      env: {
+        HEADWATER_LIMITS__SESSIONS: '1',
+        HEADWATER_HTTP__TLS__CERTIFICATE: `${folder}/certificate.pem`,
+        HEADWATER_HTTP__TLS__LISTEN: `127.0.0.1:${await ports()}`,
+      },
+    }),
+  );
   const shorter = (_, lead, count, unit) => `${lead}${(count * (unit === 'm' ? 60 : 1)) / SPEED_UP}s`;
   fs.writeFileSync(`${folder}/alerts.yaml`, rules.replace(/(for: |\[)(\d+)([ms])/g, shorter));
-  fs.writeFileSync(`${folder}/prometheus.yaml`, JSON.stringify({
-    global: { scrape_interval: '1s', evaluation_interval: '1s' }, rule_files: ['alerts.yaml'],
-    scrape_configs: [{ job_name: 'headwater', static_configs: [{ targets: nodes.map(({ url }) => new URL(url).host) }] }],
-  }));
+  fs.writeFileSync(
+    `${folder}/prometheus.yaml`,
+    JSON.stringify({
+      global: { scrape_interval: '1s', evaluation_interval: '1s' },
+      rule_files: ['alerts.yaml'],
+      scrape_configs: [
+        { job_name: 'headwater', static_configs: [{ targets: nodes.map(({ url }) => new URL(url).host) }] },
+      ],
+    }),
+  );
   const address = `127.0.0.1:${await ports()}`;
-  prometheus = new Program('prometheus', 'prometheus',
-    [`--config.file=${folder}/prometheus.yaml`, `--storage.tsdb.path=${folder}/data`, `--web.listen-address=${address}`]);
+  prometheus = new Program('prometheus', 'prometheus', [
+    `--config.file=${folder}/prometheus.yaml`,
+    `--storage.tsdb.path=${folder}/data`,
+    `--web.listen-address=${address}`,
+  ]);
   api = async (route) => (await (await fetch(`http://${address}/api/v1/${route}`)).json()).data;
   await until('three nodes are scraped', async () => (await api('query?query=up==1')).result.length === 3, 40_000);
   [browser, players] = [await launch(), await servePlayers()];
@@ -56,8 +89,9 @@ after(async () => {
   fs.rmSync(folder, { recursive: true });
 });
 
-const fires = async (name) => (await api('alerts')).alerts.some(({ labels, state }) => labels.alertname === name && state === 'firing');
-const ends = (name) => until(`${name} has ended`, async () => !await fires(name), 60_000);
+const fires = async (name) =>
+  (await api('alerts')).alerts.some(({ labels, state }) => labels.alertname === name && state === 'firing');
+const ends = (name) => until(`${name} has ended`, async () => !(await fires(name)), 60_000);
 
 /** `cause` begins a fault, and returns what ends it. */
 function testAlert(name, cause) {
@@ -78,10 +112,14 @@ function pause(...programs) {
 
 test('every dashboard query has data', async () => {
   const { panels } = JSON.parse(fs.readFileSync(`${FILES}/dashboard.json`, 'utf8'));
-  for (const { title, targets: [{ expr }] } of panels) {
+  for (const {
+    title,
+    targets: [{ expr }],
+  } of panels) {
     const query = new URLSearchParams({ query: expr.replaceAll('$stream', '.*').replaceAll('$__rate_interval', '1m') });
     await until(`${title} has data`, async () => {
-      if (title === 'Start-up time') await waitForFrames(await open(browser, 'alerts-start', `${nodes[0].url}/play/live/show`), 'whep');
+      if (title === 'Start-up time')
+        await waitForFrames(await open(browser, 'alerts-start', `${nodes[0].url}/play/live/show`), 'whep');
       return (await api(`query?${query}`)).result.some(({ value }) => Number.isFinite(Number(value[1])));
     });
   }
@@ -96,7 +134,9 @@ testAlert('HeadwaterViewersRebuffering', async () => {
     return window.watch('hls.js', url, 2000, 20_000);
   }, `${nodes[1].url}/hls/live/show/index.m3u8`);
   const resume = pause(encoder);
-  await until('the player stalls', async () => (await nodes[0].api('/api/v1/streams/live/show')).health.problems.some(({ kind }) => kind === 'frozen'));
+  await until('the player stalls', async () =>
+    (await nodes[0].api('/api/v1/streams/live/show')).health.problems.some(({ kind }) => kind === 'frozen'),
+  );
   resume();
   return () => {};
 });

@@ -8,7 +8,8 @@ import { BINARY, ROOT } from '../e2e/lib/node.mjs';
 import { OUT } from '../e2e/lib/wait.mjs';
 
 const SECRET = 'a-secret-for-this-test';
-const run = (program, args, env = {}) => execFileSync(program, args, { cwd: path.join(ROOT, 'deploy'), encoding: 'utf8', env: { ...process.env, ...env } });
+const run = (program, args, env = {}) =>
+  execFileSync(program, args, { cwd: path.join(ROOT, 'deploy'), encoding: 'utf8', env: { ...process.env, ...env } });
 const checkSettings = (env) => run(BINARY, ['check', 'debian/headwater.toml'], env);
 
 for (const values of [
@@ -18,7 +19,10 @@ for (const values of [
 ]) {
   test(`the chart is valid with ${values}`, () => {
     run('helm', ['lint', '--strict', 'helm/headwater', '--set', values]);
-    const [file, text] = [path.join(OUT, 'chart.yaml'), run('helm', ['template', 'live', 'helm/headwater', '--set', values])];
+    const [file, text] = [
+      path.join(OUT, 'chart.yaml'),
+      run('helm', ['template', 'live', 'helm/headwater', '--set', values]),
+    ];
     fs.writeFileSync(file, text);
     run('kubernetes-validate', ['--strict', file]);
     const known = { POD_NAME: 'live-origin-0', POD_IP: '10.0.0.5', HOST_IP: '203.0.113.5', POD_INDEX: '0' };
@@ -26,7 +30,11 @@ for (const values of [
     assert.equal(pods.length, 2);
     for (const pod of pods) {
       const settings = [...pod.matchAll(/name: (HEADWATER_\w+), (?:value: "?(.*?)"? }$|valueFrom)/gm)];
-      checkSettings(Object.fromEntries(settings.map(([, name, value = SECRET]) => [name, value.replace(/\$\((\w+)\)/g, (_, key) => known[key])])));
+      checkSettings(
+        Object.fromEntries(
+          settings.map(([, name, value = SECRET]) => [name, value.replace(/\$\((\w+)\)/g, (_, key) => known[key])]),
+        ),
+      );
     }
   });
 }

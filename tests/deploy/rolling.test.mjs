@@ -16,7 +16,11 @@ const FREEZE_MAX_MS = 1000;
 /** The chart's `minReadySeconds`. */
 const READY_FOR_MS = 5000;
 
-const isReady = (node) => fetch(`${node.url}/readyz`).then(({ ok }) => ok, () => false);
+const isReady = (node) =>
+  fetch(`${node.url}/readyz`).then(
+    ({ ok }) => ok,
+    () => false,
+  );
 
 async function firstReady(nodes) {
   for (const node of nodes) if (await isReady(node)) return node;
@@ -41,11 +45,30 @@ async function joinService(t, origins) {
 async function publish(origins, signal) {
   while (!signal.aborted) {
     const origin = await firstReady(origins);
-    const encoder = new Program('rolling-encoder', LOADTEST, ['publish', '--server', origin.url, '--rtmp', `127.0.0.1:${origin.ports.rtmp}`,
-      '--publish', 'rtmp:1', '--stream', 'show', '--size', '320x180', '--bitrate', '300kbps', '--hold', '10m']);
-    const isPublishing = () => origin.api('/api/v1/sessions').then(({ sessions }) => sessions.some(({ role }) => role === 'publisher'), () => false);
+    const encoder = new Program('rolling-encoder', LOADTEST, [
+      'publish',
+      '--server',
+      origin.url,
+      '--rtmp',
+      `127.0.0.1:${origin.ports.rtmp}`,
+      '--publish',
+      'rtmp:1',
+      '--stream',
+      'show',
+      '--size',
+      '320x180',
+      '--bitrate',
+      '300kbps',
+      '--hold',
+      '10m',
+    ]);
+    const isPublishing = () =>
+      origin.api('/api/v1/sessions').then(
+        ({ sessions }) => sessions.some(({ role }) => role === 'publisher'),
+        () => false,
+      );
     await until('the encoder has connected', async () => signal.aborted || !encoder.alive || isPublishing());
-    while (!signal.aborted && await isPublishing()) await sleep(20);
+    while (!signal.aborted && (await isPublishing())) await sleep(20);
     await encoder.kill();
   }
 }
@@ -63,45 +86,75 @@ function recordFreezes() {
 
 test('no viewer’s video stands for more than a second in a rolling upgrade', async (t) => {
   const [origins, relays, done] = [[], [], new AbortController()];
-  const settings = (more) => Object.fromEntries(Object.entries(more).map(([key, value]) => [`HEADWATER_CLUSTER__${key}`, value]));
+  const settings = (more) =>
+    Object.fromEntries(Object.entries(more).map(([key, value]) => [`HEADWATER_CLUSTER__${key}`, value]));
   const shared = { JOIN_URL: await joinService(t, origins), RELAY_SECRET: 'the-secret-of-the-relays' };
-  const start = async (list, name, more) => list.push(await startNode(`rolling-${name}`, { env: settings({ ...shared, NAME: name, ...more }) }));
+  const start = async (list, name, more) =>
+    list.push(await startNode(`rolling-${name}`, { env: settings({ ...shared, NAME: name, ...more }) }));
   t.after(() => {
     done.abort();
     return Promise.all([...origins, ...relays].map((node) => node.kill()));
   });
   await Promise.all([
-    ...[0, 1, 2].map((at) => start(origins, `origin-${at}`, { JOIN_SECRET: 'the-secret-of-the-origins', FIRST: 'origin-0', FORGET_RELAYS_AFTER: '2s' })),
+    ...[0, 1, 2].map((at) =>
+      start(origins, `origin-${at}`, {
+        JOIN_SECRET: 'the-secret-of-the-origins',
+        FIRST: 'origin-0',
+        FORGET_RELAYS_AFTER: '2s',
+      }),
+    ),
     ...[0, 1].map((at) => start(relays, `relay-${at}`, { ROLE: 'relay', EPHEMERAL: 'true' })),
   ]);
   const isWhole = async () => {
     const { nodes } = await origins[0].api('/api/v1/cluster');
-    return nodes.length === 5 && nodes.every(({ state, voter, role }) => state === 'up' && voter === (role === 'origin'));
+    return (
+      nodes.length === 5 && nodes.every(({ state, voter, role }) => state === 'up' && voter === (role === 'origin'))
+    );
   };
   await until('the cluster has formed', isWhole);
   const publishing = publish(origins, done.signal);
   await until('the stream is live', () => origins[0].api(`/api/v1/streams/${STREAM}`), 60_000);
 
   const figures = path.join(OUT, 'rolling-viewers.json');
-  const viewers = new Program('rolling-viewers', LOADTEST, ['view', '--stream', STREAM, '--whep', '24', '--hls', '24',
-    '--ramp', '2s', '--hold', '10m', '--json', figures, ...[...relays, ...origins].flatMap(({ url }) => ['--server', url])]);
+  const viewers = new Program('rolling-viewers', LOADTEST, [
+    'view',
+    '--stream',
+    STREAM,
+    '--whep',
+    '24',
+    '--hls',
+    '24',
+    '--ramp',
+    '2s',
+    '--hold',
+    '10m',
+    '--json',
+    figures,
+    ...[...relays, ...origins].flatMap(({ url }) => ['--server', url]),
+  ]);
   const browser = await launch();
   t.after(() => browser.close());
   const pages = [];
   for (const protocol of ['webrtc', 'http']) {
-    pages.push(await open(browser, `rolling-${protocol}`, `${origins[2].url}/play/${STREAM}?protocol=${protocol}`, { viewport: { width: 400, height: 300 } }));
+    pages.push(
+      await open(browser, `rolling-${protocol}`, `${origins[2].url}/play/${STREAM}?protocol=${protocol}`, {
+        viewport: { width: 400, height: 300 },
+      }),
+    );
     await waitForFrames(pages.at(-1), 'whep', { frames: 90 });
   }
   await Promise.all(pages.map((page) => page.evaluate(recordFreezes)));
 
   // Kubernetes rolls both at the same time.
-  await Promise.all([origins.toReversed(), relays].map(async (nodes) => {
-    for (const node of nodes) {
-      assert.equal(await node.program.stop(), '0');
-      await node.restart();
-      await sleep(READY_FOR_MS);
-    }
-  }));
+  await Promise.all(
+    [origins.toReversed(), relays].map(async (nodes) => {
+      for (const node of nodes) {
+        assert.equal(await node.program.stop(), '0');
+        await node.restart();
+        await sleep(READY_FOR_MS);
+      }
+    }),
+  );
   await until('the old relays are forgotten', isWhole);
   await Promise.all(pages.map((page) => waitForFrames(page, 'whep')));
   const [webrtc, byHttp] = await Promise.all(pages.map((page) => page.evaluate(() => Math.round(window.freeze))));
@@ -111,9 +164,15 @@ test('no viewer’s video stands for more than a second in a rolling upgrade', a
   await publishing;
   const [whep, hls] = JSON.parse(fs.readFileSync(figures, 'utf8')).viewers;
   // An HLS viewer's buffer covers a gap between its parts.
-  const freezes = { browser: { webrtc, http: byHttp }, generated: { whep: whep.counts.longest_gap_us / 1000, hls: hls.hls.stalls.max_ms ?? 0 } };
+  const freezes = {
+    browser: { webrtc, http: byHttp },
+    generated: { whep: whep.counts.longest_gap_us / 1000, hls: hls.hls.stalls.max_ms ?? 0 },
+  };
   report('rolling', freezes);
-  assert.deepEqual([whep, hls].map(({ failed, without_frames: without }) => failed + without), [0, 0]);
+  assert.deepEqual(
+    [whep, hls].map(({ failed, without_frames: without }) => failed + without),
+    [0, 0],
+  );
 
   await origins[1].program.kill();
   fs.rmSync(origins[1].data, { recursive: true });

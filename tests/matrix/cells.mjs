@@ -42,15 +42,20 @@ async function plays(player) {
   const samples = [];
   const deadline = Date.now() + TIMEOUT_MS;
   for (;;) {
-    const now = { at: Date.now(), ...await player.seen() };
+    const now = { at: Date.now(), ...(await player.seen()) };
     samples.push(now);
     const from = samples.findLast(({ at }) => at <= now.at - WINDOW_MS);
     const [frames, audio, errors] = ['video', 'audio', 'errors'].map((what) => (from ? now[what] - from[what] : 0));
     const rate = from ? frames / ((now.at - from.at) / 1000) : 0;
     if (rate >= MIN_FPS && audio > 0 && errors === 0) return { ok: true, size: now.size };
     if (now.ended !== undefined || now.at > deadline) {
-      const why = [now.ended !== undefined && `ended (${now.ended})`, rate < MIN_FPS && `${rate.toFixed(1)} fps`,
-        audio <= 0 && 'no audio', errors > 0 && `${errors} decoding errors`, ...(now.messages ?? [])];
+      const why = [
+        now.ended !== undefined && `ended (${now.ended})`,
+        rate < MIN_FPS && `${rate.toFixed(1)} fps`,
+        audio <= 0 && 'no audio',
+        errors > 0 && `${errors} decoding errors`,
+        ...(now.messages ?? []),
+      ];
       return { ok: false, size: now.size, why: why.filter(Boolean).join(', ') };
     }
     await sleep(250);
@@ -76,8 +81,10 @@ export async function runRow(fixture, publisher, players, { larger = false } = {
     await end();
     await sleep(AWAY_MS);
     end = await publish(publisher, `${name}-2`, fixture, stream, larger ? LARGER : SIZE);
-    await until(`${stream} is live again`, async () => (
-      (await fixture.node.api(`/api/v1/streams/${stream}`)).state === 'live'));
+    await until(
+      `${stream} is live again`,
+      async () => (await fixture.node.api(`/api/v1/streams/${stream}`)).state === 'live',
+    );
     await sleep(PLAYED_OUT_MS);
     const went = await Promise.all(started.map(([, player]) => plays(player)));
     return started.map(([player], i) => ({ publisher, player, larger, began: began[i], returned: went[i] }));

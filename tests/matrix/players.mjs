@@ -53,8 +53,19 @@ class Vlc {
     fs.chownSync(home, UNPRIVILEGED_ID, UNPRIVILEGED_ID);
     const ids = [`--reuid=${UNPRIVILEGED_ID}`, `--regid=${UNPRIVILEGED_ID}`];
     const drop = process.getuid() === 0 ? ['setpriv', ...ids, '--clear-groups'] : [];
-    const [command, ...args] = [...drop, 'vlc', '-I', 'rc', '--rc-fake-tty', '--vout', 'vdummy', '--aout', 'adummy',
-      '--no-sub-autodetect-file', url];
+    const [command, ...args] = [
+      ...drop,
+      'vlc',
+      '-I',
+      'rc',
+      '--rc-fake-tty',
+      '--vout',
+      'vdummy',
+      '--aout',
+      'adummy',
+      '--no-sub-autodetect-file',
+      url,
+    ];
     this.#program = new Program(name, command, args, { HOME: home }, 'pipe');
     this.home = home;
   }
@@ -63,8 +74,13 @@ class Vlc {
     if (this.#program.alive) this.#program.child.stdin.write('stats\n');
     const output = this.#program.log(60);
     const last = (what) => Number([...output.matchAll(new RegExp(`${what} *: *(\\d+)`, 'g'))].at(-1)?.[1] ?? 0);
-    return { video: last('frames displayed'), audio: last('buffers played'), errors: 0, size: null,
-      ended: this.#program.ended };
+    return {
+      video: last('frames displayed'),
+      audio: last('buffers played'),
+      errors: 0,
+      size: null,
+      ended: this.#program.ended,
+    };
   }
 
   async stop() {
@@ -76,31 +92,84 @@ class Vlc {
 /** Limits of players that `docs/play.md` documents. They do not count as failures. */
 export const LIMITS = { vlc: 'stops when the publisher leaves: it fetches gaps, which have no media' };
 
-const FILTERS = { video: /showinfo.* n: *\d+ .* s:(\d+x\d+)/, audio: /ashowinfo.* n: *\d+ /,
-  errors: /error while decoding|non-existing|no frame!|concealing|Invalid NAL|missing picture/i };
+const FILTERS = {
+  video: /showinfo.* n: *\d+ .* s:(\d+x\d+)/,
+  audio: /ashowinfo.* n: *\d+ /,
+  errors: /error while decoding|non-existing|no frame!|concealing|Invalid NAL|missing picture/i,
+};
 
 const hls = (node, stream) => `${node.url}/hls/${stream}/index.m3u8`;
 
 /** Each takes `(name, fixture, stream)`, starts playing, and returns an object with `seen` and `stop`. */
 export const PLAYERS = {
-  ...Object.fromEntries(IN_BROWSERS.map((player) => [player, async (name, { node, browser, players }, stream) => {
-    const setup = player === 'hls.js' ? 'hls.js (tuned)' : player;
-    const page = await openPlayer(browser, players, setup);
-    await page.evaluate(([which, url]) => { window.play(which, url); }, [setup, hls(node, stream)]);
-    return { seen: () => page.evaluate(() => window.counts()), stop: () => page.context().close() };
-  }])),
+  ...Object.fromEntries(
+    IN_BROWSERS.map((player) => [
+      player,
+      async (name, { node, browser, players }, stream) => {
+        const setup = player === 'hls.js' ? 'hls.js (tuned)' : player;
+        const page = await openPlayer(browser, players, setup);
+        await page.evaluate(
+          ([which, url]) => {
+            window.play(which, url);
+          },
+          [setup, hls(node, stream)],
+        );
+        return { seen: () => page.evaluate(() => window.counts()), stop: () => page.context().close() };
+      },
+    ]),
+  ),
   vlc: (name, { node }, stream) => new Vlc(name, hls(node, stream)),
-  mpv: (name, { node }, stream) => new LoggingPlayer(new Program(name, 'mpv', ['--no-config', '--vo=null', '--ao=null',
-    '--vf=lavfi=[showinfo]', '--af=lavfi=[ashowinfo]', '--msg-level=all=warn,ffmpeg=v',
-    hls(node, stream)]), FILTERS),
-  ffmpeg: (name, { node }, stream) => new LoggingPlayer(new Program(name, 'ffmpeg', ['-hide_banner', '-nostdin', '-nostats',
-    '-i', hls(node, stream), '-map', '0:v:0', '-map', '0:a:0', '-vf', 'showinfo', '-af', 'ashowinfo',
-    '-f', 'null', '-']), FILTERS),
-  gstreamer: (name, { node }, stream) => new LoggingPlayer(new Program(name, 'gst-launch-1.0', ['-v', 'playbin',
-    `uri=${hls(node, stream)}`, 'video-sink=fakesink name=seen-video silent=false sync=true',
-    'audio-sink=fakesink name=seen-audio silent=false sync=true']), {
-    video: /seen-video.*last-message = chain/, audio: /seen-audio.*last-message = chain/, errors: /^ERROR/ }),
-  'whep (aiortc)': (name, { node }, stream) => new LoggingPlayer(new Program(name, 'python3', [
-    path.join(import.meta.dirname, 'whep.py'), `${node.url}/whep/${stream}`], { PYTHONPATH: AIORTC }), {
-    video: /^video (\d+x\d+)/, audio: /^audio/, errors: /^Traceback/ }),
+  mpv: (name, { node }, stream) =>
+    new LoggingPlayer(
+      new Program(name, 'mpv', [
+        '--no-config',
+        '--vo=null',
+        '--ao=null',
+        '--vf=lavfi=[showinfo]',
+        '--af=lavfi=[ashowinfo]',
+        '--msg-level=all=warn,ffmpeg=v',
+        hls(node, stream),
+      ]),
+      FILTERS,
+    ),
+  ffmpeg: (name, { node }, stream) =>
+    new LoggingPlayer(
+      new Program(name, 'ffmpeg', [
+        '-hide_banner',
+        '-nostdin',
+        '-nostats',
+        '-i',
+        hls(node, stream),
+        '-map',
+        '0:v:0',
+        '-map',
+        '0:a:0',
+        '-vf',
+        'showinfo',
+        '-af',
+        'ashowinfo',
+        '-f',
+        'null',
+        '-',
+      ]),
+      FILTERS,
+    ),
+  gstreamer: (name, { node }, stream) =>
+    new LoggingPlayer(
+      new Program(name, 'gst-launch-1.0', [
+        '-v',
+        'playbin',
+        `uri=${hls(node, stream)}`,
+        'video-sink=fakesink name=seen-video silent=false sync=true',
+        'audio-sink=fakesink name=seen-audio silent=false sync=true',
+      ]),
+      { video: /seen-video.*last-message = chain/, audio: /seen-audio.*last-message = chain/, errors: /^ERROR/ },
+    ),
+  'whep (aiortc)': (name, { node }, stream) =>
+    new LoggingPlayer(
+      new Program(name, 'python3', [path.join(import.meta.dirname, 'whep.py'), `${node.url}/whep/${stream}`], {
+        PYTHONPATH: AIORTC,
+      }),
+      { video: /^video (\d+x\d+)/, audio: /^audio/, errors: /^Traceback/ },
+    ),
 };

@@ -11,15 +11,49 @@ const FFMPEG = 'ffmpeg';
 /** The Python that has GStreamer's bindings. */
 const DEBIAN_PYTHON = '/usr/bin/python3';
 
-const x264 = ['-c:v', 'libx264', '-preset', 'ultrafast', '-tune', 'zerolatency', '-pix_fmt', 'yuv420p',
-  '-profile:v', 'baseline', '-b:v', '400k', '-g', KEYFRAMES, '-sc_threshold', '0', '-bf', '0', '-threads', '1'];
+const x264 = [
+  '-c:v',
+  'libx264',
+  '-preset',
+  'ultrafast',
+  '-tune',
+  'zerolatency',
+  '-pix_fmt',
+  'yuv420p',
+  '-profile:v',
+  'baseline',
+  '-b:v',
+  '400k',
+  '-g',
+  KEYFRAMES,
+  '-sc_threshold',
+  '0',
+  '-bf',
+  '0',
+  '-threads',
+  '1',
+];
 const aac = ['-c:a', 'aac', '-b:a', '96k', '-ac', '2'];
 const opus = ['-c:a', 'libopus', '-b:a', '64k', '-ac', '2'];
 
 function ffmpeg(name, command, size, output) {
-  return new Program(name, command, ['-hide_banner', '-nostdin', '-loglevel', 'warning',
-    '-re', '-f', 'lavfi', '-i', `testsrc2=size=${size.join('x')}:rate=${FPS}`,
-    '-re', '-f', 'lavfi', '-i', 'sine=frequency=440:sample_rate=48000', ...output]);
+  return new Program(name, command, [
+    '-hide_banner',
+    '-nostdin',
+    '-loglevel',
+    'warning',
+    '-re',
+    '-f',
+    'lavfi',
+    '-i',
+    `testsrc2=size=${size.join('x')}:rate=${FPS}`,
+    '-re',
+    '-f',
+    'lavfi',
+    '-i',
+    'sine=frequency=440:sample_rate=48000',
+    ...output,
+  ]);
 }
 
 const srt = (node, stream) => `srt://127.0.0.1:${node.ports.srt}?mode=caller&streamid=publish:${stream}`;
@@ -40,21 +74,46 @@ export const PUBLISHERS = {
     const page = await publishPattern(fixture, stream, { width, height, fps: FPS, bitrate: 400_000 });
     return { stop: () => page.context().close() };
   },
-  'ffmpeg-whip': (name, { node }, stream, size) => (
-    ffmpeg(name, STATIC_FFMPEG, size, [...x264, ...opus, '-f', 'whip', `${node.url}/whip/${stream}`])),
-  'ffmpeg-srt': (name, { node }, stream, size) => (
-    ffmpeg(name, FFMPEG, size, [...x264, ...aac, '-f', 'mpegts', srt(node, stream)])),
-  'ffmpeg-rtmp': (name, { node }, stream, size) => (
-    ffmpeg(name, FFMPEG, size, [...x264, ...aac, '-f', 'flv', `rtmp://127.0.0.1:${node.ports.rtmp}/${stream}`])),
+  'ffmpeg-whip': (name, { node }, stream, size) =>
+    ffmpeg(name, STATIC_FFMPEG, size, [...x264, ...opus, '-f', 'whip', `${node.url}/whip/${stream}`]),
+  'ffmpeg-srt': (name, { node }, stream, size) =>
+    ffmpeg(name, FFMPEG, size, [...x264, ...aac, '-f', 'mpegts', srt(node, stream)]),
+  'ffmpeg-rtmp': (name, { node }, stream, size) =>
+    ffmpeg(name, FFMPEG, size, [...x264, ...aac, '-f', 'flv', `rtmp://127.0.0.1:${node.ports.rtmp}/${stream}`]),
   // Like hardware encoders: constant bitrate, several slices per frame, many audio frames per PES packet.
-  'ffmpeg-ts': (name, { node }, stream, size) => (
-    ffmpeg(name, FFMPEG, size, [...x264, '-x264-params', 'slices=4', ...aac, '-f', 'mpegts',
-      '-muxrate', '1500k', '-pes_payload_size', '8000', srt(node, stream)])),
-  'gstreamer-whip': (name, { node }, stream, size) => (
-    new Program(name, DEBIAN_PYTHON, [path.join(import.meta.dirname, 'whip.py'),
-      `${node.url}/whip/${stream}`, ...size.map(String), String(FPS)])),
-  'gstreamer-srt': (name, { node }, stream, size) => gstreamer(name, size, 'avenc_aac ! aacparse',
-    `mpegtsmux name=mux alignment=7 ! srtsink uri=srt://127.0.0.1:${node.ports.srt} mode=caller streamid=publish:${stream}`),
-  'gstreamer-rtmp': (name, { node }, stream, size) => gstreamer(name, size, 'avenc_aac ! aacparse',
-    `flvmux name=mux streamable=true ! rtmp2sink location=rtmp://127.0.0.1:${node.ports.rtmp}/${stream}`),
+  'ffmpeg-ts': (name, { node }, stream, size) =>
+    ffmpeg(name, FFMPEG, size, [
+      ...x264,
+      '-x264-params',
+      'slices=4',
+      ...aac,
+      '-f',
+      'mpegts',
+      '-muxrate',
+      '1500k',
+      '-pes_payload_size',
+      '8000',
+      srt(node, stream),
+    ]),
+  'gstreamer-whip': (name, { node }, stream, size) =>
+    new Program(name, DEBIAN_PYTHON, [
+      path.join(import.meta.dirname, 'whip.py'),
+      `${node.url}/whip/${stream}`,
+      ...size.map(String),
+      String(FPS),
+    ]),
+  'gstreamer-srt': (name, { node }, stream, size) =>
+    gstreamer(
+      name,
+      size,
+      'avenc_aac ! aacparse',
+      `mpegtsmux name=mux alignment=7 ! srtsink uri=srt://127.0.0.1:${node.ports.srt} mode=caller streamid=publish:${stream}`,
+    ),
+  'gstreamer-rtmp': (name, { node }, stream, size) =>
+    gstreamer(
+      name,
+      size,
+      'avenc_aac ! aacparse',
+      `flvmux name=mux streamable=true ! rtmp2sink location=rtmp://127.0.0.1:${node.ports.rtmp}/${stream}`,
+    ),
 };

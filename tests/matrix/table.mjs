@@ -10,8 +10,7 @@ import { PUBLISHERS } from './publishers.mjs';
 
 const [publishers, players, sizes] = selected(Object.keys(PUBLISHERS), Object.keys(PLAYERS), ['same', 'other']);
 
-const fixture = { browser: await launch(), players: await servePlayers(),
-  node: await startNode('matrix') };
+const fixture = { browser: await launch(), players: await servePlayers(), node: await startNode('matrix') };
 fixture.open = (suffix, route, more) => open(fixture.browser, `matrix-${suffix}`, fixture.node.url + route, more);
 
 const rows = [];

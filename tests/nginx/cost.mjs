@@ -18,12 +18,15 @@ const words = (line) => line.split(/\s+/);
 /** One process with Debian's settings for files. */
 async function startNginx() {
   const [rtmp, http] = [await ports(), await ports()];
-  fs.writeFileSync(`${folder}/nginx.conf`, `load_module /usr/lib/nginx/modules/ngx_rtmp_module.so;
+  fs.writeFileSync(
+    `${folder}/nginx.conf`,
+    `load_module /usr/lib/nginx/modules/ngx_rtmp_module.so;
     daemon off; master_process off; pid ${folder}/nginx.pid; events {}
     rtmp { access_log off; server { listen 127.0.0.1:${rtmp};
       application live { live on; hls on; hls_path ${folder}/hls; hls_fragment 2s; hls_playlist_length 20s; } } }
     http { access_log off; sendfile on; tcp_nopush on; keepalive_requests 1000000000;
-      server { listen 127.0.0.1:${http}; root ${folder}; } }`);
+      server { listen 127.0.0.1:${http}; root ${folder}; } }`,
+  );
   const program = new Program('nginx', 'nginx', ['-c', `${folder}/nginx.conf`, '-e', 'stderr']);
   const url = `http://127.0.0.1:${http}`;
   await until('nginx answers', () => fetch(url));
@@ -54,13 +57,21 @@ function microsPerRequest(server, route) {
 async function row(name, digits, measure) {
   const rounds = [];
   for (let round = 0; round < ROUNDS; round += 1) rounds.push(await measure());
-  const medians = [0, 1].map((at) => percentile(rounds.map((round) => round[at]), 0.5).toFixed(digits));
+  const medians = [0, 1].map((at) =>
+    percentile(
+      rounds.map((round) => round[at]),
+      0.5,
+    ).toFixed(digits),
+  );
   console.log(`| ${name} | ${medians.join(' | ')} |`);
 }
 
 console.error('encoding the source; the measurements then take about two minutes');
-execFileSync('ffmpeg', words(`-v error -f lavfi -i testsrc2=size=1280x720:rate=30 -f lavfi -i sine=sample_rate=48000 -t 8
-  -c:v libx264 -preset ultrafast -g 60 -b:v 2500k -maxrate 2500k -bufsize 2500k -c:a aac -b:a 128k ${folder}/source.mp4`));
+execFileSync(
+  'ffmpeg',
+  words(`-v error -f lavfi -i testsrc2=size=1280x720:rate=30 -f lavfi -i sine=sample_rate=48000 -t 8
+  -c:v libx264 -preset ultrafast -g 60 -b:v 2500k -maxrate 2500k -bufsize 2500k -c:a aac -b:a 128k ${folder}/source.mp4`),
+);
 const [node, nginx] = [await startNode('nginx-node'), await startNginx()];
 const servers = [node, nginx];
 console.log('| | Headwater | nginx |\n| --- | --- | --- |');
@@ -68,8 +79,18 @@ await row('idle, CPU seconds per minute', 2, () => perMinute(servers));
 
 const publishers = [];
 async function publish(name) {
-  publishers.push(...servers.map((server, at) => new Program(`nginx-publisher-${at}-${name}`, 'ffmpeg',
-    words(`-nostdin -re -stream_loop -1 -i ${folder}/source.mp4 -c copy -f flv rtmp://127.0.0.1:${server.ports.rtmp}/live/${name}`))));
+  publishers.push(
+    ...servers.map(
+      (server, at) =>
+        new Program(
+          `nginx-publisher-${at}-${name}`,
+          'ffmpeg',
+          words(
+            `-nostdin -re -stream_loop -1 -i ${folder}/source.mp4 -c copy -f flv rtmp://127.0.0.1:${server.ports.rtmp}/live/${name}`,
+          ),
+        ),
+    ),
+  );
   await node.live(`live/${name}`);
 }
 
@@ -81,12 +102,15 @@ const video = '/hls/live/cost/-/video';
 const route = `${video}/${(await (await fetch(`${node.url}${video}/index.m3u8`)).text()).match(/^\d+\.m4s$/gm).at(-1)}`;
 const segment = Buffer.from(await (await fetch(node.url + route)).arrayBuffer());
 fs.writeFileSync(`${folder}/segment.m4s`, segment);
-await row(`a segment of ${Math.round(segment.length / 1000)} KB, µs of CPU`, 0,
-  () => [microsPerRequest(node, route), microsPerRequest(nginx, '/segment.m4s')]);
+await row(`a segment of ${Math.round(segment.length / 1000)} KB, µs of CPU`, 0, () => [
+  microsPerRequest(node, route),
+  microsPerRequest(nginx, '/segment.m4s'),
+]);
 
 for (let count = 1; count < PUBLISHERS; count += 1) await publish(`cost${count}`);
-await row(`each of ${PUBLISHERS} RTMP publishers with HLS, CPU seconds per minute`, 2,
-  async () => (await perMinute(servers)).map((seconds) => seconds / PUBLISHERS));
+await row(`each of ${PUBLISHERS} RTMP publishers with HLS, CPU seconds per minute`, 2, async () =>
+  (await perMinute(servers)).map((seconds) => seconds / PUBLISHERS),
+);
 
 await Promise.all([...publishers, nginx.program].map((program) => program.stop()));
 await node.stop();

@@ -8,7 +8,10 @@ import { Program } from '../e2e/lib/processes.mjs';
 import { OUT } from '../e2e/lib/wait.mjs';
 
 const SECONDS = 20;
-const RUNGS = [{ lines: 480, width: 854, kbps: 1066 }, { lines: 360, width: 640, kbps: 599 }];
+const RUNGS = [
+  { lines: 480, width: 854, kbps: 1066 },
+  { lines: 360, width: 640, kbps: 599 },
+];
 const file = (name) => path.join(OUT, `cost-${name}.mp4`);
 const words = (line) => ['-nostdin', '-y', ...line.split(/\s+/)];
 
@@ -37,7 +40,8 @@ function quality(rendition, source) {
 
 /** Saves the first segments of a rendition. */
 async function save(node, rendition) {
-  const get = async (name) => Buffer.from(await (await fetch(`${node.url}/hls/live/cost/-/${rendition}/${name}`)).arrayBuffer());
+  const get = async (name) =>
+    Buffer.from(await (await fetch(`${node.url}/hls/live/cost/-/${rendition}/${name}`)).arrayBuffer());
   const playlist = (await get('index.m3u8')).toString();
   const names = [/URI="(init[^"]+)/.exec(playlist)[1], ...playlist.match(/^\d+\.m4s$/gm).slice(0, SECONDS / 2)];
   fs.writeFileSync(file(rendition), Buffer.concat(await Promise.all(names.map(get))));
@@ -47,18 +51,32 @@ async function save(node, rendition) {
 console.log('encoding the source');
 ffmpeg(`-f lavfi -i mandelbrot=size=1280x720:rate=30:maxiter=200 -t ${SECONDS + 10} -pix_fmt yuv420p
   -c:v libx264 -preset veryfast -g 60 -sc_threshold 0 -bf 0 -b:v 3500k -maxrate 3500k -bufsize 3500k ${file('source')}`);
-const node = await startNode('cost', { env: { HEADWATER_HLS__SEGMENTS: '30',
-  HEADWATER_RENDITIONS: '[{streams="**",ladder=["480p","360p"],when="always"}]' } });
-const publisher = new Program('cost-publisher', 'ffmpeg',
-  words(`-re -i ${file('source')} -c copy -f flv rtmp://127.0.0.1:${node.ports.rtmp}/live/cost`));
-const peer = new Program('cost-ffmpeg', 'ffmpeg', words(`-re -threads 1 -i ${file('source')} ${RUNGS.map(({ lines, width, kbps }) => (
-  `-s ${width}x${lines} -c:v libx264 -preset veryfast -tune zerolatency -threads 1 -g 60 -sc_threshold 0
-    -b:v ${kbps}k -maxrate ${kbps}k -bufsize ${kbps}k ${file(`ffmpeg-${lines}`)}`)).join(' ')}`));
+const node = await startNode('cost', {
+  env: { HEADWATER_HLS__SEGMENTS: '30', HEADWATER_RENDITIONS: '[{streams="**",ladder=["480p","360p"],when="always"}]' },
+});
+const publisher = new Program(
+  'cost-publisher',
+  'ffmpeg',
+  words(`-re -i ${file('source')} -c copy -f flv rtmp://127.0.0.1:${node.ports.rtmp}/live/cost`),
+);
+const peer = new Program(
+  'cost-ffmpeg',
+  'ffmpeg',
+  words(
+    `-re -threads 1 -i ${file('source')} ${RUNGS.map(
+      ({ lines, width, kbps }) =>
+        `-s ${width}x${lines} -c:v libx264 -preset veryfast -tune zerolatency -threads 1 -g 60 -sc_threshold 0
+    -b:v ${kbps}k -maxrate ${kbps}k -bufsize ${kbps}k ${file(`ffmpeg-${lines}`)}`,
+    ).join(' ')}`,
+  ),
+);
 await sleep(4000);
 const pids = [node.program.child.pid, peer.child.pid];
 const before = pids.map(cpu);
 await sleep(SECONDS * 1000);
-const [own, other] = pids.map((pid, at) => Object.entries(cpu(pid)).map(([name, now]) => [name, now - (before[at][name] ?? 0)]));
+const [own, other] = pids.map((pid, at) =>
+  Object.entries(cpu(pid)).map(([name, now]) => [name, now - (before[at][name] ?? 0)]),
+);
 const share = (threads) => `${Math.round((100 * threads.reduce((sum, [, used]) => sum + used, 0)) / SECONDS)} %`;
 const named = (wanted) => share(own.filter(([name]) => name === wanted));
 const source = await save(node, 'video');
@@ -69,5 +87,7 @@ await node.stop();
 console.log('| | Headwater | ffmpeg with x264 veryfast |\n| --- | --- | --- |');
 console.log(`| share of a core, in all | ${share(own)} | ${share(other)} |\n| decoding | ${named('decode')} | |`);
 RUNGS.forEach(({ lines }, at) => {
-  console.log(`| ${lines}p | ${named(`encode-${lines}p`)}; ${quality(saved[at], source)} | ${quality(file(`ffmpeg-${lines}`), file('source'))} |`);
+  console.log(
+    `| ${lines}p | ${named(`encode-${lines}p`)}; ${quality(saved[at], source)} | ${quality(file(`ffmpeg-${lines}`), file('source'))} |`,
+  );
 });

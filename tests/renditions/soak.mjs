@@ -14,8 +14,12 @@ const MINUTES = Math.ceil(secondsOr(1800) / 60);
 /** The node's windows have filled by then. */
 const WARM_UP_MINUTES = 3;
 
-const fixture = { browser: await launch(), node: await startNode('soak-renditions', { env: {
-  HEADWATER_RENDITIONS: '[{streams="ladder",ladder=["270p","180p"]}]' } }) };
+const fixture = {
+  browser: await launch(),
+  node: await startNode('soak-renditions', {
+    env: { HEADWATER_RENDITIONS: '[{streams="ladder",ladder=["270p","180p"]}]' },
+  }),
+};
 fixture.open = (name, route) => open(fixture.browser, `soak-${name}`, fixture.node.url + route);
 publishSrt('soak-encoder', fixture.node, 'ladder', { clock: true, rate: 15 });
 await publishPattern(fixture, 'simulcast', { layers: '2', fps: '15' });
@@ -25,7 +29,9 @@ await fixture.node.live('ladder');
 async function visit(stream, quality) {
   const page = await fixture.open('viewer', `/play/${stream}?hls=0&log=1`);
   await waitForFrames(page, 'whep');
-  await page.evaluate((layer) => { window.playerOf('whep').element.quality = layer; }, quality);
+  await page.evaluate((layer) => {
+    window.playerOf('whep').element.quality = layer;
+  }, quality);
   await sleep(3000);
   const latency = percentile(await sampleLatency(page, 'whep', 3000, 15), 0.5);
   await page.context().close();
@@ -50,7 +56,16 @@ await fixture.node.stop();
 const warm = rows.slice(WARM_UP_MINUTES);
 const growth = (key) => {
   const [first, second] = [warm.slice(0, warm.length / 2), warm.slice(warm.length / 2)];
-  return percentile(second.map((row) => row[key]), 0.5) - percentile(first.map((row) => row[key]), 0.5);
+  return (
+    percentile(
+      second.map((row) => row[key]),
+      0.5,
+    ) -
+    percentile(
+      first.map((row) => row[key]),
+      0.5,
+    )
+  );
 };
 assert.ok(growth('mib') <= 10 && growth('threads') <= 0, 'memory and threads are flat');
 assert.ok(Math.max(growth('ladder'), growth('simulcast')) <= 50, 'latency does not drift');

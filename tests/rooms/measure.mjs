@@ -19,9 +19,21 @@ try {
   const script = path.join(leader.data, 'delete.lua');
   fs.writeFileSync(script, 'wrk.method = "DELETE"');
   console.log(`Bare Raft log: ${CLIENTS} clients at the leader, one entry per request`);
-  const bare = await run('wrk', ['-t1', `-c${CLIENTS}`, `-d${HOLD}`, '--latency', '-s', script,
-    `${leader.url}/api/v1/cluster/nodes/${leader.name}/drain`]);
-  console.log(bare.split('\n').filter((line) => /^ +(50|99)%|Requests\/sec|Non-2xx|errors/.test(line)).join('\n'));
+  const bare = await run('wrk', [
+    '-t1',
+    `-c${CLIENTS}`,
+    `-d${HOLD}`,
+    '--latency',
+    '-s',
+    script,
+    `${leader.url}/api/v1/cluster/nodes/${leader.name}/drain`,
+  ]);
+  console.log(
+    bare
+      .split('\n')
+      .filter((line) => /^ +(50|99)%|Requests\/sec|Non-2xx|errors/.test(line))
+      .join('\n'),
+  );
 
   const bidders = ['--server', nodes.map(({ url }) => url).join(), '--bidders', CLIENTS];
   for (const [what, ...args] of [
@@ -34,7 +46,9 @@ try {
   }
   for (const chatters of ['2', '20']) {
     console.log(`\n10,000 listeners on one node, ${chatters} chat messages a second`);
-    process.stdout.write(await load('--server', nodes[0].url, '--stream', 'load/chat', '--listeners', '10000', '--chatters', chatters));
+    process.stdout.write(
+      await load('--server', nodes[0].url, '--stream', 'load/chat', '--listeners', '10000', '--chatters', chatters),
+    );
   }
 } finally {
   for (const node of nodes) await node.kill();

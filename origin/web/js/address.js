@@ -59,7 +59,10 @@ export function isRelated(base, page = window.location.href) {
  * @param {URLSearchParams} query
  */
 function serversOf(query) {
-  const given = (query.get('servers') ?? '').split(',').map((one) => baseOf(one)).filter((base) => base !== null);
+  const given = (query.get('servers') ?? '')
+    .split(',')
+    .map((one) => baseOf(one))
+    .filter((base) => base !== null);
   const refused = given.filter((base) => !isRelated(base));
   if (refused.length === 0) return given;
   console.warn('ignoring servers outside this site’s domain:', refused);

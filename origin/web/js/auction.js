@@ -60,7 +60,9 @@ function showChooser(current) {
   const open = [...lots.values()].filter(({ state }) => state === 'open');
   // Replaced only when needed: the menu may be open.
   if (open.map(({ lot }) => lot).join() !== [...chooser.options].map(({ value }) => value).join()) {
-    chooser.replaceChildren(...open.map(({ lot, title }) => element('option', { value: lot }, `Lot ${lot}${title ? `: ${title}` : ''}`)));
+    chooser.replaceChildren(
+      ...open.map(({ lot, title }) => element('option', { value: lot }, `Lot ${lot}${title ? `: ${title}` : ''}`)),
+    );
   }
   chooser.value = current.lot;
   chooser.hidden = open.length < 2;
@@ -74,7 +76,12 @@ function showLot() {
   if (lot.lot !== offer.lot) showNote(note, '');
   showChooser(lot);
   if (lot.lot !== offer.lot || lot.minimum !== offer.amount) {
-    offer = { lot: lot.lot, amount: lot.minimum, since: performance.now(), before: { lot: offer.lot, amount: offer.amount } };
+    offer = {
+      lot: lot.lot,
+      amount: lot.minimum,
+      since: performance.now(),
+      before: { lot: offer.lot, amount: offer.amount },
+    };
   }
   const isMine = lot.leader !== null && lot.leader === room.client.subject;
   const mayBid = room.client.rights.includes('bid');
@@ -83,13 +90,23 @@ function showLot() {
   setText('#title', lot.title ?? `Lot ${lot.lot}`);
   setText('#price', money(lot.price, lot.currency));
   setText('#standing', standing(lot));
-  const labels = { waiting: 'Not open yet', closed: 'Closed', open: isMine ? 'Yours is the highest bid' : `Bid ${money(lot.minimum, lot.currency)}` };
+  const labels = {
+    waiting: 'Not open yet',
+    closed: 'Closed',
+    open: isMine ? 'Yours is the highest bid' : `Bid ${money(lot.minimum, lot.currency)}`,
+  };
   setText('#bid', mayBid ? labels[/** @type {keyof labels} */ (lot.state)] : 'Bidding needs a token');
   // Not `disabled`, which would take the keyboard's focus away.
   button.ariaDisabled = String(!mayBid || lot.state !== 'open' || isMine || isSending);
-  const shown = bids.filter((bid) => bid.lot === lot.lot).slice(-BIDS_SHOWN).reverse();
-  find('#bids').replaceChildren(...shown.map(({ subject, amount }) =>
-    element('li', {}, element('bdi', {}, nameOf(subject)), element('span', {}, money(amount, lot.currency)))));
+  const shown = bids
+    .filter((bid) => bid.lot === lot.lot)
+    .slice(-BIDS_SHOWN)
+    .reverse();
+  find('#bids').replaceChildren(
+    ...shown.map(({ subject, amount }) =>
+      element('li', {}, element('bdi', {}, nameOf(subject)), element('span', {}, money(amount, lot.currency))),
+    ),
+  );
   showCountdown();
 }
 
@@ -104,9 +121,12 @@ function showCountdown() {
   const leftMs = end === null ? Infinity : Math.max(end - room.time, 0);
   const seconds = Math.ceil(leftMs / 1000);
   const [hours, minutes, rest] = [seconds / 3600, (seconds / 60) % 60, seconds % 60].map(Math.floor);
-  const left = [...(hours ? [hours, String(minutes).padStart(2, '0')] : [minutes]), String(rest).padStart(2, '0')].join(':');
+  const left = [...(hours ? [hours, String(minutes).padStart(2, '0')] : [minutes]), String(rest).padStart(2, '0')].join(
+    ':',
+  );
   const isClosing = lot.state === 'open' && leftMs < CLOSING_MS;
-  if (lot.state === 'open') showPill(find('#countdown'), end === null ? 'Open' : `Closes in ${left}`, isClosing ? 'bad' : 'good');
+  if (lot.state === 'open')
+    showPill(find('#countdown'), end === null ? 'Open' : `Closes in ${left}`, isClosing ? 'bad' : 'good');
   else showPill(find('#countdown'), lot.state === 'waiting' ? `Opens in ${left}` : 'Closed');
   find('#closing').style.width = isClosing ? `${(100 * leftMs) / CLOSING_MS}%` : '0';
 }
@@ -115,8 +135,12 @@ on(room, 'lot', (lot) => {
   lots.set(lot.lot, lot);
   showLot();
 });
-on(room, 'bid', (bid) => { bids = [...bids.slice(-200), bid]; });
-on(room, 'reset', () => { bids = []; });
+on(room, 'bid', (bid) => {
+  bids = [...bids.slice(-200), bid];
+});
+on(room, 'reset', () => {
+  bids = [];
+});
 on(room, 'state', showLot);
 on(room, 'synced', showLot);
 chooser.addEventListener('change', showLot);

@@ -11,7 +11,11 @@ let screenLock = null;
 export function keepScreenOn(wanted) {
   if (wanted && !screenLock) {
     screenLock = (navigator.wakeLock?.request('screen') ?? Promise.resolve(null)).catch(() => null);
-    screenLock.then((lock) => lock?.addEventListener('release', () => { screenLock = null; }));
+    screenLock.then((lock) =>
+      lock?.addEventListener('release', () => {
+        screenLock = null;
+      }),
+    );
   } else if (!wanted && screenLock) {
     screenLock.then((lock) => lock?.release());
     screenLock = null;

@@ -26,7 +26,7 @@ export function sendFrom(room, form, send) {
     const text = input.value.trim();
     if (!text) return;
     input.value = '';
-    if (!await isAccepted(send(text), find('.note', HTMLElement, form))) input.value ||= text;
+    if (!(await isAccepted(send(text), find('.note', HTMLElement, form)))) input.value ||= text;
   });
 }
 
@@ -35,7 +35,11 @@ export function showChat(room) {
   const lines = find('#chat');
   on(room, 'chat', ({ cursor, subject, text }) => {
     const isFollowing = lines.scrollHeight - lines.scrollTop - lines.clientHeight < FOLLOW_WITHIN_PX;
-    const author = element('b', { class: subject && subject === room.client.subject ? 'own' : null }, element('bdi', {}, nameOf(subject)));
+    const author = element(
+      'b',
+      { class: subject && subject === room.client.subject ? 'own' : null },
+      element('bdi', {}, nameOf(subject)),
+    );
     lines.append(element('p', { 'data-cursor': cursor }, author, ' ', element('bdi', {}, text)));
     if (lines.childElementCount > LINES_MAX) lines.firstElementChild?.remove();
     if (isFollowing) lines.scrollTop = lines.scrollHeight;

@@ -12,9 +12,17 @@ const FAILOVER_NOTE_MS = 15_000;
 const PROTOCOLS = { webrtc: 'WebRTC', http: 'HTTP', native: 'The browser’s HLS' };
 /** @type {Record<PlayerState, [string, Tone]>} */
 const STATES = {
-  idle: ['Stopped', ''], paused: ['Paused', ''], connecting: ['Connecting', 'busy'], waiting: ['Waiting', 'busy'],
-  playing: ['Playing', 'good'], away: ['Publisher away', 'busy'], buffering: ['Buffering', 'busy'],
-  reconnecting: ['Reconnecting', 'busy'], ended: ['Ended', ''], failed: ['Failed', 'bad'], locked: ['Locked', ''],
+  idle: ['Stopped', ''],
+  paused: ['Paused', ''],
+  connecting: ['Connecting', 'busy'],
+  waiting: ['Waiting', 'busy'],
+  playing: ['Playing', 'good'],
+  away: ['Publisher away', 'busy'],
+  buffering: ['Buffering', 'busy'],
+  reconnecting: ['Reconnecting', 'busy'],
+  ended: ['Ended', ''],
+  failed: ['Failed', 'bad'],
+  locked: ['Locked', ''],
 };
 
 /**
@@ -35,7 +43,13 @@ function rowsOf(stats) {
     stats.protocol === 'webrtc'
       ? ['Packet loss', received > 0 ? number((Math.max(lost, 0) * 100) / (lost + received), 1, ' %') : '–']
       : ['Stalls', number(stats.stalls)],
-    ['Codecs', [stats.codec, stats.audioCodec].filter(Boolean).map((codec) => codec?.split('.')[0]).join(' + ') || '–'],
+    [
+      'Codecs',
+      [stats.codec, stats.audioCodec]
+        .filter(Boolean)
+        .map((codec) => codec?.split('.')[0])
+        .join(' + ') || '–',
+    ],
   ];
 }
 
@@ -60,9 +74,18 @@ export class Figures {
     this.#element = player;
     const svg = document.createElementNS('http://www.w3.org/2000/svg', 'svg');
     this.#spark = new Spark(svg);
-    root.append(element('div', { class: 'bar' }, this.#title, this.#node, this.#pill),
-      element('div', { class: 'latency' }, element('div', {}, element('div', { class: 'label' }, 'Latency'), this.#latency), svg, this.#how),
-      this.#list, this.#note);
+    root.append(
+      element('div', { class: 'bar' }, this.#title, this.#node, this.#pill),
+      element(
+        'div',
+        { class: 'latency' },
+        element('div', {}, element('div', { class: 'label' }, 'Latency'), this.#latency),
+        svg,
+        this.#how,
+      ),
+      this.#list,
+      this.#note,
+    );
   }
 
   /** Begins to update. Reading the clock from each frame takes CPU time that ordinary viewers are spared. */
@@ -81,18 +104,28 @@ export class Figures {
     Object.assign(this.#node, { textContent: stats.node, hidden: !route?.several });
     showPill(this.#pill, ...STATES[state]);
     const { visible, latest, samples } = this.burntInClock;
-    const latency = state === 'playing' ? latest ?? stats.latencyMs : null;
+    const latency = state === 'playing' ? (latest ?? stats.latencyMs) : null;
     this.#latency.textContent = milliseconds(latency);
-    this.#how.textContent = visible ? `from the burnt-in clock, p95 ${milliseconds(percentile(samples, 0.95))}` : 'from the frames’ timestamps';
+    this.#how.textContent = visible
+      ? `from the burnt-in clock, p95 ${milliseconds(percentile(samples, 0.95))}`
+      : 'from the frames’ timestamps';
     this.#spark.add(latency);
     showStats(this.#list, rowsOf(stats));
     if (error) {
       showNote(this.#note, error.reason);
     } else if (route?.moved && performance.now() - route.moved.at < FAILOVER_NOTE_MS) {
       const { from, inOrder } = route.moved;
-      showNote(this.#note, `Switched to ${route.server.name}: ${from.name} ${inOrder ? 'is shutting down' : 'does not answer'}.`, 'warn');
+      showNote(
+        this.#note,
+        `Switched to ${route.server.name}: ${from.name} ${inOrder ? 'is shutting down' : 'does not answer'}.`,
+        'warn',
+      );
     } else {
-      showNote(this.#note, stats.keyframesOnly ? 'Only keyframes arrive: the link loses too many packets.' : '', 'warn');
+      showNote(
+        this.#note,
+        stats.keyframesOnly ? 'Only keyframes arrive: the link loses too many packets.' : '',
+        'warn',
+      );
     }
   }
 }

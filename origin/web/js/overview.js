@@ -86,7 +86,8 @@ function secondsLive(stream) {
 const viewersOf = (stream) => stream.quality?.viewers ?? stream.viewers + (stream.hls_viewers ?? 0);
 
 /** @param {Stream} stream */
-const bitrateOf = ({ tracks = [] }) => tracks.filter(({ name, kind }) => name === kind).reduce((sum, track) => sum + track.bitrate, 0);
+const bitrateOf = ({ tracks = [] }) =>
+  tracks.filter(({ name, kind }) => name === kind).reduce((sum, track) => sum + track.bitrate, 0);
 
 /**
  * The listed streams' polls since the page was opened, by name.
@@ -96,8 +97,15 @@ let history = new Map();
 
 /** @param {Stream[]} streams */
 function record(streams) {
-  history = new Map(streams.map((stream) => [stream.name,
-    [...(history.get(stream.name) ?? []).slice(1 - CURVE_POINTS), { viewers: viewersOf(stream), bitrate: bitrateOf(stream), quality: stream.quality }]]));
+  history = new Map(
+    streams.map((stream) => [
+      stream.name,
+      [
+        ...(history.get(stream.name) ?? []).slice(1 - CURVE_POINTS),
+        { viewers: viewersOf(stream), bitrate: bitrateOf(stream), quality: stream.quality },
+      ],
+    ]),
+  );
 }
 
 /**
@@ -123,12 +131,27 @@ function qualityOf({ name, quality }) {
   const regions = Object.entries(quality.regions ?? {});
   /** @param {[string, Quality]} region */
   const row = ([region, { viewers, latency_ms: latency, rebuffering_ratio: stalled }]) =>
-    element('p', { class: 'note' }, `${region}: ${viewers} watching, ${milliseconds(latency)} behind, ${percent(stalled)} stalled`);
+    element(
+      'p',
+      { class: 'note' },
+      `${region}: ${viewers} watching, ${milliseconds(latency)} behind, ${percent(stalled)} stalled`,
+    );
   return [
-    element('div', { class: 'curves' },
-      curve(`${milliseconds(quality.latency_ms)} latency`, polls.map((poll) => poll?.latency_ms ?? null)),
-      curve(`${percent(quality.rebuffering_ratio)} stalled`, polls.map((poll) => poll?.rebuffering_ratio ?? null))),
-    ...(quality.startup_ms === null ? [] : [element('p', { class: 'note' }, `Players start in ${milliseconds(quality.startup_ms)}.`)]),
+    element(
+      'div',
+      { class: 'curves' },
+      curve(
+        `${milliseconds(quality.latency_ms)} latency`,
+        polls.map((poll) => poll?.latency_ms ?? null),
+      ),
+      curve(
+        `${percent(quality.rebuffering_ratio)} stalled`,
+        polls.map((poll) => poll?.rebuffering_ratio ?? null),
+      ),
+    ),
+    ...(quality.startup_ms === null
+      ? []
+      : [element('p', { class: 'note' }, `Players start in ${milliseconds(quality.startup_ms)}.`)]),
     ...(regions.length > 1 ? regions.map(row) : []),
   ];
 }
@@ -145,25 +168,47 @@ function card(stream) {
   const since = secondsLive(stream);
   const [viewers, polls] = [viewersOf(stream), history.get(stream.name) ?? []];
   const [text, tone] = STATES[stream.state] ?? [stream.state, ''];
-  return element('li', { class: 'card pad stream', 'data-stream': stream.name },
+  return element(
+    'li',
+    { class: 'card pad stream', 'data-stream': stream.name },
     ...(hasVideo(stream) ? [element('div', { class: 'thumbnail' }, element('img', { alt: '' }))] : []),
-    element('div', { class: 'row' },
-      element('div', {},
+    element(
+      'div',
+      { class: 'row' },
+      element(
+        'div',
+        {},
         element('div', { class: 'name' }, element('a', { href: play }, stream.name)),
-        element('div', { class: 'note' }, since === null ? '' : `live for ${lasted(since)}`)),
-      element('span', { class: `pill ${tone}`.trim() }, text)),
-    element('div', { class: 'tags' },
-      ...tagsOf(stream).map((tag) => element('span', { class: 'tag' }, tag))),
-    element('div', { class: 'curves' },
-      curve(viewers === 1 ? '1 viewer' : `${viewers} viewers`, polls.map((poll) => poll.viewers)),
-      curve(`${bitrate(bitrateOf(stream))} in`, polls.map((poll) => poll.bitrate))),
+        element('div', { class: 'note' }, since === null ? '' : `live for ${lasted(since)}`),
+      ),
+      element('span', { class: `pill ${tone}`.trim() }, text),
+    ),
+    element('div', { class: 'tags' }, ...tagsOf(stream).map((tag) => element('span', { class: 'tag' }, tag))),
+    element(
+      'div',
+      { class: 'curves' },
+      curve(
+        viewers === 1 ? '1 viewer' : `${viewers} viewers`,
+        polls.map((poll) => poll.viewers),
+      ),
+      curve(
+        `${bitrate(bitrateOf(stream))} in`,
+        polls.map((poll) => poll.bitrate),
+      ),
+    ),
     ...qualityOf(stream),
     ...problemsOf(stream).map((warning) => element('p', { class: 'note warn' }, warning)),
-    element('div', { class: 'actions' },
+    element(
+      'div',
+      { class: 'actions' },
       element('a', { class: 'button main small', href: play }, 'Play'),
-      ...(stream.name === 'demo' ? [element('a', { class: 'button small', href: '/examples/auction/demo' }, 'Auction')] : []),
+      ...(stream.name === 'demo'
+        ? [element('a', { class: 'button small', href: '/examples/auction/demo' }, 'Auction')]
+        : []),
       element('a', { class: 'button small', href: `/hls/${stream.name}/index.m3u8` }, 'Playlist'),
-      element('button', { class: 'small', type: 'button', 'data-tree': stream.name }, 'Tree')));
+      element('button', { class: 'small', type: 'button', 'data-tree': stream.name }, 'Tree'),
+    ),
+  );
 }
 
 /**
@@ -216,8 +261,11 @@ async function showTree() {
     if (treeView.stream !== stream) return;
     model.tree = tree;
     const hops = tree.depth === 1 ? 'one hop' : `${tree.depth} hops`;
-    showNote(treeView.note, tree.nodes.length === 1 ? 'The cluster has no other node.'
-      : `${tree.nodes.length} nodes, ${hops} at most.`, '');
+    showNote(
+      treeView.note,
+      tree.nodes.length === 1 ? 'The cluster has no other node.' : `${tree.nodes.length} nodes, ${hops} at most.`,
+      '',
+    );
     treeView.drawing.replaceChildren(treePicture(tree, treeView.drawing.clientWidth || 320, labelsOf(tree)));
   } catch (error) {
     showNote(treeView.note, messageOf(error));
@@ -255,10 +303,16 @@ let shownNames = '';
 
 /** Whether the primary pointer button is down in the list. */
 let pressed = false;
-list.addEventListener('pointerdown', ({ button }) => { pressed = button === 0; });
+list.addEventListener('pointerdown', ({ button }) => {
+  pressed = button === 0;
+});
 for (const type of ['pointerup', 'pointercancel']) {
   // Deferred, because `click` fires after `pointerup`.
-  window.addEventListener(type, () => setTimeout(() => { pressed = false; }));
+  window.addEventListener(type, () =>
+    setTimeout(() => {
+      pressed = false;
+    }),
+  );
 }
 
 /** Maximum time for which user interaction postpones an update of the list. */
@@ -270,7 +324,7 @@ let usedSince = null;
 function inUse() {
   const selection = document.getSelection();
   const used = pressed || (selection !== null && !selection.isCollapsed && list.contains(selection.anchorNode));
-  usedSince = used ? usedSince ?? performance.now() : null;
+  usedSince = used ? (usedSince ?? performance.now()) : null;
   return usedSince !== null && performance.now() - usedSince < IN_USE_MAX_MS;
 }
 
@@ -282,8 +336,7 @@ function inUse() {
 function patch(old, fresh) {
   if (old.isEqualNode(fresh) || old instanceof HTMLImageElement) return;
   const [oldChildren, newChildren] = [[...old.childNodes], [...fresh.childNodes]];
-  const sameShape = oldChildren.length === newChildren.length
-    && old.cloneNode().isEqualNode(fresh.cloneNode());
+  const sameShape = oldChildren.length === newChildren.length && old.cloneNode().isEqualNode(fresh.cloneNode());
   if (old instanceof Text && fresh instanceof Text) old.data = fresh.data;
   else if (!sameShape) old.replaceWith(fresh);
   else oldChildren.forEach((one, at) => patch(one, newChildren[at]));
@@ -332,7 +385,11 @@ async function refresh() {
       const live = streams.filter(({ state: phase }) => phase === 'live').length;
       show(streams.slice().sort((a, b) => a.name.localeCompare(b.name)));
       const withVideo = streams.filter(hasVideo).map(({ name }) => name);
-      refreshThumbnails(withVideo, showThumbnails().filter((name) => withVideo.includes(name)), showThumbnails);
+      refreshThumbnails(
+        withVideo,
+        showThumbnails().filter((name) => withVideo.includes(name)),
+        showThumbnails,
+      );
       showPill(state, live === 0 ? 'Ready' : `${live} live`, 'good');
       showNote(errorNote, '');
       if (treeView.stream !== null) await showTree();
@@ -370,19 +427,29 @@ function showAddresses() {
   const name = validName(wanted) ? wanted : 'studio';
   // RTMP encoders take an application and a stream key; together they form the stream name.
   const [application, key] = name.includes('/')
-    ? [name.slice(0, name.lastIndexOf('/')), name.slice(name.lastIndexOf('/') + 1)] : ['live', name];
+    ? [name.slice(0, name.lastIndexOf('/')), name.slice(name.lastIndexOf('/') + 1)]
+    : ['live', name];
   const rows = [
     ['srt', 'SRT', `srt://${shownHost}:${portOf('srt', 8890)}?streamid=publish:${name}`],
     ['rtmp', 'RTMP: server', `rtmp://${shownHost}:${portOf('rtmp', 1935)}/${application}`],
     ['rtmp', name.includes('/') ? 'RTMP: stream key' : `RTMP: stream key (plays as live/${name})`, key],
     ['webrtc', 'WHIP', `${window.location.origin}/whip/${name}`],
-  ].filter(([name]) => !isDisabled(name)).map(([, ...row]) => row);
-  find('#addresses').replaceChildren(...rows.map(([what, address]) => {
-    const button = element('button', { class: 'small', type: 'button', 'aria-label': `Copy ${what}` }, 'Copy');
-    button.addEventListener('click', () => copy(address, button));
-    return element('div', { class: 'copy' },
-      element('span', { class: 'what' }, what), element('code', { tabindex: 0 }, address), button);
-  }));
+  ]
+    .filter(([name]) => !isDisabled(name))
+    .map(([, ...row]) => row);
+  find('#addresses').replaceChildren(
+    ...rows.map(([what, address]) => {
+      const button = element('button', { class: 'small', type: 'button', 'aria-label': `Copy ${what}` }, 'Copy');
+      button.addEventListener('click', () => copy(address, button));
+      return element(
+        'div',
+        { class: 'copy' },
+        element('span', { class: 'what' }, what),
+        element('code', { tabindex: 0 }, address),
+        button,
+      );
+    }),
+  );
 }
 
 async function showNodeInfo() {
@@ -410,7 +477,9 @@ find('#publish').addEventListener('submit', (event) => {
   }
 });
 nameInput.addEventListener('input', showAddresses);
-document.addEventListener('visibilitychange', () => { if (!document.hidden) showNodeInfo(); });
+document.addEventListener('visibilitychange', () => {
+  if (!document.hidden) showNodeInfo();
+});
 startSignIn(() => {
   showNodeInfo();
   refresh();

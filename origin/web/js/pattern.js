@@ -23,8 +23,9 @@ function clock(now) {
   const date = new Date(now);
   /** @param {number} value */
   const pad = (value) => String(value).padStart(2, '0');
-  return `${pad(date.getHours())}:${pad(date.getMinutes())}:${pad(date.getSeconds())}.${
-    String(date.getMilliseconds()).padStart(3, '0')}`;
+  return `${pad(date.getHours())}:${pad(date.getMinutes())}:${pad(date.getSeconds())}.${String(
+    date.getMilliseconds(),
+  ).padStart(3, '0')}`;
 }
 
 /**

@@ -23,7 +23,9 @@ function addPlayer(protocol) {
   find('#players').append(player);
   find('#figures').append(card);
   player.addEventListener('state', () => keepScreenOn(players.some(({ element: one }) => one.state === 'playing')));
-  player.addEventListener('error', (event) => askForToken(/** @type {CustomEvent<PlayerError>} */ (/** @type {Event} */ (event)).detail));
+  player.addEventListener('error', (event) =>
+    askForToken(/** @type {CustomEvent<PlayerError>} */ (/** @type {Event} */ (event)).detail),
+  );
   return { element: player, figures: new Figures(player, card) };
 }
 
@@ -36,7 +38,8 @@ function askForToken({ code }) {
 
 function showFigures() {
   if (!details.open && !query.has('log')) return;
-  if (!players[0].figures.burntInClock) followClock(players[0].element.player?.route?.server.url ?? window.location.origin);
+  if (!players[0].figures.burntInClock)
+    followClock(players[0].element.player?.route?.server.url ?? window.location.origin);
   for (const { figures } of players) figures.start();
 }
 
@@ -50,7 +53,10 @@ window.headwater = { page: 'play', stream, players };
 const compared = new URLSearchParams(query);
 for (const name of ['whep', 'hls', 'protocol', 'compare']) compared.delete(name);
 if (!isComparing) compared.set('compare', '1');
-Object.assign(find('#compare'), { href: `?${compared}`, textContent: isComparing ? 'Show one player' : 'Compare WebRTC and HTTP' });
+Object.assign(find('#compare'), {
+  href: `?${compared}`,
+  textContent: isComparing ? 'Show one player' : 'Compare WebRTC and HTTP',
+});
 details.open = isComparing;
 details.addEventListener('toggle', showFigures);
 queueMicrotask(showFigures);
@@ -68,8 +74,13 @@ share.addEventListener('click', () => {
   copy(`${window.location.origin}/play/${stream}${given ? `?${new URLSearchParams({ servers: given })}` : ''}`, share);
 });
 const embed = find('#embed');
-embed.addEventListener('click', () => copy(`<script type="module" src="${window.location.origin}/sdk/headwater.js"></script>
-<headwater-player src="${window.location.origin}/${stream}" autoplay muted></headwater-player>`, embed));
+embed.addEventListener('click', () =>
+  copy(
+    `<script type="module" src="${window.location.origin}/sdk/headwater.js"></script>
+<headwater-player src="${window.location.origin}/${stream}" autoplay muted></headwater-player>`,
+    embed,
+  ),
+);
 
 /** @type {Partial<Record<string, 'togglePlay' | 'toggleMute' | 'toggleFullscreen'>>} */
 const KEYS = { k: 'togglePlay', m: 'toggleMute', f: 'toggleFullscreen' };

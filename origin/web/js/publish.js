@@ -27,8 +27,11 @@ const note = find('#note');
 const spark = new Spark(find('#spark', SVGElement));
 /** @type {Record<PublisherPhase, [string, Tone]>} */
 const STATUS = {
-  idle: ['Off air', ''], connecting: ['Connecting', 'busy'], live: ['Live', 'bad'],
-  retrying: ['Reconnecting', 'busy'], failed: ['Failed', 'bad'],
+  idle: ['Off air', ''],
+  connecting: ['Connecting', 'busy'],
+  live: ['Live', 'bad'],
+  retrying: ['Reconnecting', 'busy'],
+  failed: ['Failed', 'bad'],
 };
 /** @type {Partial<Record<string, string>>} */
 const LIMITS = { none: 'Nothing', cpu: 'CPU', bandwidth: 'Network', other: 'Other' };
@@ -95,7 +98,7 @@ function applyQuery() {
     if (!sendable.includes(option.value)) option.disabled = true;
   }
   const codec = (query.get('codec') ?? '').toUpperCase().replace('.', '');
-  fields.codec.value = sendable.includes(codec) ? codec : sendable[0] ?? 'VP8';
+  fields.codec.value = sendable.includes(codec) ? codec : (sendable[0] ?? 'VP8');
 }
 
 function settings() {
@@ -128,9 +131,7 @@ const CAPTURE_ERRORS = {
  */
 async function open({ source: kind, facing, width, height, fps, audio }) {
   if (kind === 'pattern') {
-    return startPattern({
-      width, height, fps, label: stream, withCode: query.get('clock') !== '0', withAudio: audio,
-    });
+    return startPattern({ width, height, fps, label: stream, withCode: query.get('clock') !== '0', withAudio: audio });
   }
   const devices = navigator.mediaDevices;
   if (!devices) throw new Error('Camera and screen capture need HTTPS or localhost.');
@@ -138,10 +139,11 @@ async function open({ source: kind, facing, width, height, fps, audio }) {
   const video = { width: { ideal: width }, height: { ideal: height }, frameRate: { ideal: fps } };
   // Only a preference: most devices other than phones have one camera.
   if (kind === 'camera') video.facingMode = { ideal: facing };
-  const media = kind === 'screen'
-    ? await devices.getDisplayMedia({ video, audio })
-    : await devices.getUserMedia({ video, audio });
-  const stopTracks = () => { for (const track of media.getTracks()) track.stop(); };
+  const media =
+    kind === 'screen' ? await devices.getDisplayMedia({ video, audio }) : await devices.getUserMedia({ video, audio });
+  const stopTracks = () => {
+    for (const track of media.getTracks()) track.stop();
+  };
   return { stream: media, stop: stopTracks };
 }
 
@@ -167,7 +169,9 @@ async function start() {
   preview.srcObject = opened.stream;
   preview.play().catch(() => {});
   // The browser's "Stop sharing" button, or an unplugged camera.
-  opened.stream.getVideoTracks()[0]?.addEventListener('ended', () => { if (source === opened) stop(); });
+  opened.stream.getVideoTracks()[0]?.addEventListener('ended', () => {
+    if (source === opened) stop();
+  });
   // For example, a headset that is switched off.
   opened.stream.getAudioTracks()[0]?.addEventListener('ended', () => {
     if (source !== opened) return;
@@ -270,7 +274,9 @@ form.addEventListener('submit', (event) => {
 stopButton.addEventListener('click', stop);
 window.addEventListener('pagehide', () => publisher.stop());
 // An accidental navigation or reload would end the broadcast.
-window.addEventListener('beforeunload', (event) => { if (source) event.preventDefault(); });
+window.addEventListener('beforeunload', (event) => {
+  if (source) event.preventDefault();
+});
 const unsupported = window.RTCPeerConnection ? '' : 'WebRTC is missing or disabled in this browser.';
 if (!unsupported) applyQuery();
 show();

@@ -119,7 +119,9 @@ export class Publisher {
   async followCluster() {
     for (;;) {
       try {
-        const { nodes = [] } = /** @type {PageStatus} */ (await json(withToken(`/publish/${this.#stream}/-/status`, { nodes: '1' })));
+        const { nodes = [] } = /** @type {PageStatus} */ (
+          await json(withToken(`/publish/${this.#stream}/-/status`, { nodes: '1' }))
+        );
         // Relays have no ingest.
         this.#servers.merge(nodes.filter((node) => node.this || node.role !== 'relay'));
       } catch (error) {
@@ -146,7 +148,7 @@ export class Publisher {
     while (!run.signal.aborted) {
       this.#setPhase(tries === 0 ? 'connecting' : 'retrying', this.message);
       // Another publisher may have taken over while this one was disconnected.
-      if (published && tries > 0 && await this.#isReplaced(run.signal)) {
+      if (published && tries > 0 && (await this.#isReplaced(run.signal))) {
         if (!run.signal.aborted) this.#fail(TAKEN_OVER);
         return;
       }
@@ -174,16 +176,17 @@ export class Publisher {
           return;
         }
         // Probe first: an offer to a dead host would wait for its full timeout.
-        if (!reached || !await lives(this.#server, PROBE_MS * 2)) this.#nextServer();
+        if (!reached || !(await lives(this.#server, PROBE_MS * 2))) this.#nextServer();
         if (run.signal.aborted) break;
         tries = 0;
         this.reconnects += 1;
       } catch (error) {
         if (run.signal.aborted) break;
         // A 409 on a retry is temporary: the node may still have our previous session.
-        const refused = hasStatus(error, 400, 415, 422)
-          || (hasStatus(error, ...DENIED) && !(published && awaitsOwnSlot(error, tries)))
-          || (hasStatus(error, 409) && this.reconnects === 0 && tries === 0);
+        const refused =
+          hasStatus(error, 400, 415, 422) ||
+          (hasStatus(error, ...DENIED) && !(published && awaitsOwnSlot(error, tries))) ||
+          (hasStatus(error, 409) && this.reconnects === 0 && tries === 0);
         this.#setPhase(refused ? 'failed' : 'retrying', adviceFor(error));
         if (refused) {
           this.#run = null;
@@ -192,7 +195,7 @@ export class Publisher {
         if (hasStatus(error, ...UNANSWERED)) this.#orphanUntil = performance.now() + ORPHAN_MS;
         const server = this.#server;
         // After one lost answer, retry on the same node: it knows best about its own sessions.
-        const retryHere = hasStatus(error, 0) && tries === 0 && await lives(server, PROBE_MS * 2);
+        const retryHere = hasStatus(error, 0) && tries === 0 && (await lives(server, PROBE_MS * 2));
         if (hasStatus(error, ...UNAVAILABLE) && !retryHere) this.#nextServer();
         // One node's `Retry-After` does not apply to the next.
         await pause(retryDelay(tries, this.#server === server ? error : null), run.signal);
@@ -236,7 +239,8 @@ export class Publisher {
     while (!signal.aborted) {
       const url = withToken(`${this.#server.url}/publish/${this.#stream}/-/status`);
       const status = /** @type {PageStatus | null} */ (
-        await json(url, { signal: AbortSignal.timeout(QUERY_TIMEOUT_MS) }).catch(() => null));
+        await json(url, { signal: AbortSignal.timeout(QUERY_TIMEOUT_MS) }).catch(() => null)
+      );
       if (!status) return null;
       const other = status.publisher;
       if (!other || this.#ids.some((own) => own.startsWith(other.id))) return false;
@@ -278,7 +282,9 @@ export class Publisher {
     await session.open(withToken(`${this.#server.url}/whip/${this.#stream}`), signal);
     if (this.location) this.#ids.push(this.location.slice(this.location.lastIndexOf('/') + 1));
     await this.#keepResolution(pc);
-    const aborted = new Promise((resolve) => { signal.addEventListener('abort', resolve, { once: true }); });
+    const aborted = new Promise((resolve) => {
+      signal.addEventListener('abort', resolve, { once: true });
+    });
     await Promise.race([lost(pc), aborted]);
     return session;
   }
@@ -324,7 +330,8 @@ export class Publisher {
     /** @type {RTCOutboundRtpStreamStats[]} */
     const sent = all.filter((one) => one.type === 'outbound-rtp');
     // The largest simulcast layer.
-    const video = sent.filter((one) => one.kind === 'video')
+    const video = sent
+      .filter((one) => one.kind === 'video')
       .sort((one, other) => (other.frameWidth ?? 0) - (one.frameWidth ?? 0))[0];
     const audio = sent.find((one) => one.kind === 'audio');
     /** @type {{fractionLost?: number} | undefined} */

@@ -28,22 +28,47 @@ function card(recording) {
   const { stream, id, state, start, end, download, preview } = recording;
   const button = element('button', { class: 'small main', type: 'button' }, 'Play');
   button.addEventListener('click', () => play(recording));
-  return element('li', { class: 'card pad stream' },
-    element('div', { class: 'row' },
-      element('div', {},
+  return element(
+    'li',
+    { class: 'card pad stream' },
+    element(
+      'div',
+      { class: 'row' },
+      element(
+        'div',
+        {},
         element('div', { class: 'name' }, stream),
-        element('div', { class: 'note' }, `${dateOf(start)}, ${lasted((Date.parse(end) - Date.parse(start)) / 1000)}`)),
-      ...(state === 'finished' ? [] : [element('span', { class: 'pill bad' }, state === 'paused' ? 'Paused' : 'Recording')])),
-    element('div', { class: 'actions' }, button,
-      element('a', { class: 'button small', href: preview ? `${preview}index.mp4?recording=${id}` : download }, 'Download MP4')));
+        element('div', { class: 'note' }, `${dateOf(start)}, ${lasted((Date.parse(end) - Date.parse(start)) / 1000)}`),
+      ),
+      ...(state === 'finished'
+        ? []
+        : [element('span', { class: 'pill bad' }, state === 'paused' ? 'Paused' : 'Recording')]),
+    ),
+    element(
+      'div',
+      { class: 'actions' },
+      button,
+      element(
+        'a',
+        { class: 'button small', href: preview ? `${preview}index.mp4?recording=${id}` : download },
+        'Download MP4',
+      ),
+    ),
+  );
 }
 
 async function load() {
   try {
-    const { recordings, total } = /** @type {{recordings: Recording[], total: number}} */ (await api(`/api/v1/recordings${window.location.search}`));
+    const { recordings, total } = /** @type {{recordings: Recording[], total: number}} */ (
+      await api(`/api/v1/recordings${window.location.search}`)
+    );
     find('#recordings').replaceChildren(...recordings.map(card));
     find('#empty').hidden = recordings.length > 0;
-    showPill(find('#state'), recordings.length < total ? `The newest ${recordings.length} of ${total}` : `${total} stored`, 'good');
+    showPill(
+      find('#state'),
+      recordings.length < total ? `The newest ${recordings.length} of ${total}` : `${total} stored`,
+      'good',
+    );
   } catch (error) {
     const isSignedOut = askToSignIn(error);
     showPill(find('#state'), isSignedOut ? 'Signed out' : 'Unavailable', isSignedOut ? '' : 'bad');
@@ -51,6 +76,8 @@ async function load() {
   }
 }
 
-video.addEventListener('error', () => showNote(playing, 'This browser cannot play this recording. Download it instead.'));
+video.addEventListener('error', () =>
+  showNote(playing, 'This browser cannot play this recording. Download it instead.'),
+);
 startSignIn(load);
 load();

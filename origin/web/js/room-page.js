@@ -63,7 +63,10 @@ export function money(amount, currency) {
   if (!currency) return amount.toLocaleString();
   const format = { style: /** @type {const} */ ('currency'), currency };
   const value = amount / 10 ** (new Intl.NumberFormat(undefined, format).resolvedOptions().maximumFractionDigits ?? 2);
-  return value.toLocaleString(undefined, { ...format, ...(Number.isInteger(value) && { maximumFractionDigits: 0, minimumFractionDigits: 0 }) });
+  return value.toLocaleString(undefined, {
+    ...format,
+    ...(Number.isInteger(value) && { maximumFractionDigits: 0, minimumFractionDigits: 0 }),
+  });
 }
 
 /**
@@ -93,7 +96,12 @@ function showConnection(room) {
   on(room, 'state', () => {
     const { subject } = room.client;
     if (room.state === 'open') showPill(pill, subject ? nameOf(subject) : 'Watching', 'good');
-    else showPill(pill, room.state === 'failed' ? 'Not connected' : 'Reconnecting', room.state === 'failed' ? 'bad' : 'busy');
+    else
+      showPill(
+        pill,
+        room.state === 'failed' ? 'Not connected' : 'Reconnecting',
+        room.state === 'failed' ? 'bad' : 'busy',
+      );
   });
 }
 
@@ -105,11 +113,17 @@ function showReactions(room) {
     button.addEventListener('click', () => room.react(name));
     bar.append(button);
   }
-  on(room, 'state', () => { bar.hidden = !room.client.rights.some((right) => right === 'chat' || right === 'bid'); });
+  on(room, 'state', () => {
+    bar.hidden = !room.client.rights.some((right) => right === 'chat' || right === 'bid');
+  });
   on(room, 'reactions', ({ counts }) => {
     // Clients may send any name.
     for (const name of Object.keys(REACTIONS)) {
-      for (let left = Math.min(counts[name] ?? 0, RISING.each); left > 0 && rising.childElementCount < RISING.max; left -= 1) {
+      for (
+        let left = Math.min(counts[name] ?? 0, RISING.each);
+        left > 0 && rising.childElementCount < RISING.max;
+        left -= 1
+      ) {
         const symbol = element('span', {}, name);
         symbol.style.right = `${3 + Math.random() * 14}%`;
         symbol.addEventListener('animationend', () => symbol.remove());
@@ -132,7 +146,12 @@ function showPoll(room) {
    * @param {number} index
    */
   const choice = (poll, text, index) => {
-    const button = element('button', { type: 'button', 'aria-pressed': 'false' }, element('span', {}, text), element('b'));
+    const button = element(
+      'button',
+      { type: 'button', 'aria-pressed': 'false' },
+      element('span', {}, text),
+      element('b'),
+    );
     button.addEventListener('click', async () => {
       const wording = { 'already-voted': 'You have already voted.', closed: 'The poll is closed.' };
       if (await isAccepted(room.vote(poll, index), note, wording)) button.ariaPressed = 'true';
@@ -166,10 +185,12 @@ function showProduct(room) {
     card.hidden = !product;
     if (!product) return;
     const { title, price, currency, url, image } = product;
-    card.replaceChildren(...[
-      image && element('img', { src: image, alt: '' }),
-      element('div', {}, element('h2', {}, title), element('p', {}, price === null ? '' : money(price, currency))),
-      url && element('a', { href: url, target: '_blank', rel: 'noopener', 'aria-label': `Buy ${title}` }, 'Buy'),
-    ].filter(Boolean));
+    card.replaceChildren(
+      ...[
+        image && element('img', { src: image, alt: '' }),
+        element('div', {}, element('h2', {}, title), element('p', {}, price === null ? '' : money(price, currency))),
+        url && element('a', { href: url, target: '_blank', rel: 'noopener', 'aria-label': `Buy ${title}` }, 'Buy'),
+      ].filter(Boolean),
+    );
   });
 }

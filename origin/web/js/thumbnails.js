@@ -33,7 +33,8 @@ export async function refreshThumbnails(listed, visible, changed) {
     thumbnails.set(stream, known);
     // The card does without: the user may not play the stream, or the node cannot decode it.
     const jpeg = await fetchSignedIn(`/api/v1/streams/${stream}/-/thumbnail.jpg`)
-      .then((response) => response.blob()).catch(() => null);
+      .then((response) => response.blob())
+      .catch(() => null);
     if (!jpeg || thumbnails.get(stream) !== known) continue;
     const old = known.url;
     known.url = URL.createObjectURL(jpeg);

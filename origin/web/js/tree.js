@@ -89,7 +89,11 @@ export function treePicture(tree, width, labels) {
   const names = new Map(tree.nodes.map((node) => [node.id, node.name]));
   const height = rows.length * ROW;
   const svg = shape('svg', {
-    class: 'tree', viewBox: `0 0 ${width} ${height}`, width, height, role: 'img',
+    class: 'tree',
+    viewBox: `0 0 ${width} ${height}`,
+    width,
+    height,
+    role: 'img',
     'aria-label': `${tree.nodes.length} nodes receive ${tree.stream} in at most ${tree.depth} hops`,
   });
   /** @param {number} row */

@@ -19,12 +19,12 @@ export interface Stream {
   viewers: number;
   hls_viewers?: number;
   tracks?: Track[];
-  renditions?: { name: string, state: string }[];
+  renditions?: { name: string; state: string }[];
   warnings?: string[];
-  redundancy?: { publishers: { role: string, state: string }[], links: number } | null;
-  recording?: { state: string, upload: { problem: string | null } | null } | null;
+  redundancy?: { publishers: { role: string; state: string }[]; links: number } | null;
+  recording?: { state: string; upload: { problem: string | null } | null } | null;
   quality?: Quality | null;
-  health?: { problems: { kind: string, message: string }[] } | null;
+  health?: { problems: { kind: string; message: string }[] } | null;
 }
 
 export interface Quality {
@@ -103,9 +103,10 @@ export interface Source {
 }
 
 /** The controls of the publisher page's form. */
-export type SettingsFields = HTMLFormControlsCollection
-  & { source: RadioNodeList }
-  & Record<'facing' | 'codec' | 'size' | 'fps' | 'bitrate' | 'layers' | 'audio', HTMLSelectElement>;
+export type SettingsFields = HTMLFormControlsCollection & { source: RadioNodeList } & Record<
+    'facing' | 'codec' | 'size' | 'fps' | 'bitrate' | 'layers' | 'audio',
+    HTMLSelectElement
+  >;
 
 declare global {
   interface Window {

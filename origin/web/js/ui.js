@@ -77,8 +77,7 @@ export function showStats(list, pairs) {
   const shape = pairs.map(([name]) => name).join('\n');
   if (list.dataset.shape !== shape) {
     list.dataset.shape = shape;
-    list.replaceChildren(...pairs.map(([name]) =>
-      element('div', {}, element('dt', {}, name), element('dd', {}, '–'))));
+    list.replaceChildren(...pairs.map(([name]) => element('div', {}, element('dt', {}, name), element('dd', {}, '–'))));
   }
   const values = list.querySelectorAll('dd');
   pairs.forEach(([, value], i) => {
@@ -121,7 +120,12 @@ export class Spark {
   constructor(svg, points = 120) {
     this.#points = points;
     this.#area.setAttribute('class', 'area');
-    const attributes = { class: 'spark', viewBox: `0 0 ${points - 1} 100`, preserveAspectRatio: 'none', 'aria-hidden': 'true' };
+    const attributes = {
+      class: 'spark',
+      viewBox: `0 0 ${points - 1} 100`,
+      preserveAspectRatio: 'none',
+      'aria-hidden': 'true',
+    };
     for (const [name, value] of Object.entries(attributes)) svg.setAttribute(name, value);
     svg.replaceChildren(this.#area, this.#line);
   }
@@ -140,7 +144,9 @@ export class Spark {
     this.#values = values.slice(-this.#points);
     const top = Math.max(...this.#values.map((one) => one ?? 0)) * 1.15 || 1;
     const offset = this.#points - this.#values.length;
-    const points = this.#values.flatMap((one, at) => (one === null ? [] : [[offset + at, (98 - (one / top) * 94).toFixed(1)]]));
+    const points = this.#values.flatMap((one, at) =>
+      one === null ? [] : [[offset + at, (98 - (one / top) * 94).toFixed(1)]],
+    );
     const line = points.map(([x, y], at) => `${at === 0 ? 'M' : 'L'}${x} ${y}`).join('');
     this.#line.setAttribute('d', line);
     this.#area.setAttribute('d', line && `${line}L${points.at(-1)?.[0]} 100L${points[0][0]} 100Z`);
@@ -167,7 +173,7 @@ function copyFromField(text) {
  * @param {HTMLElement} button
  */
 export async function copy(text, button) {
-  const label = button.dataset.label ??= button.textContent;
+  const label = (button.dataset.label ??= button.textContent);
   let copied;
   try {
     await navigator.clipboard.writeText(text);
@@ -177,5 +183,7 @@ export async function copy(text, button) {
     button.focus();
   }
   button.textContent = copied ? 'Copied' : 'Copy failed';
-  setTimeout(() => { button.textContent = label; }, 1500);
+  setTimeout(() => {
+    button.textContent = label;
+  }, 1500);
 }

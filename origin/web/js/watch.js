@@ -15,7 +15,9 @@ const questions = new Map();
 function sortQuestions() {
   const sorted = [...questions.values()].sort((a, b) => b.votes - a.votes).slice(0, QUESTIONS_MAX);
   const focused = document.activeElement;
-  sorted.forEach(({ item }, at) => { if (list.children[at] !== item) list.insertBefore(item, list.children[at] ?? null); });
+  sorted.forEach(({ item }, at) => {
+    if (list.children[at] !== item) list.insertBefore(item, list.children[at] ?? null);
+  });
   while (list.childElementCount > sorted.length) list.lastElementChild?.remove();
   if (focused instanceof HTMLElement && focused !== document.activeElement) focused.focus();
 }
@@ -27,8 +29,12 @@ function sortQuestions() {
  */
 function newQuestion(question, text, subject) {
   const count = element('span');
-  const button = element('button', { type: 'button', class: 'small', 'aria-pressed': 'false' },
-    element('span', { role: 'img', 'aria-label': 'Upvote' }, '▲'), count);
+  const button = element(
+    'button',
+    { type: 'button', class: 'small', 'aria-pressed': 'false' },
+    element('span', { role: 'img', 'aria-label': 'Upvote' }, '▲'),
+    count,
+  );
   button.addEventListener('click', async () => {
     if (await isAccepted(room.upvote(question), find('.note', HTMLElement, form))) button.ariaPressed = 'true';
   });

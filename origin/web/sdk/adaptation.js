@@ -29,8 +29,13 @@ export class Adaptation {
    */
   note(bytes, milliseconds, at) {
     const kept = 0.5 ** ((at - this.#sum.at) / HALF_LIFE_MS);
-    this.#sum = { bytes: this.#sum.bytes * kept + bytes, milliseconds: this.#sum.milliseconds * kept + milliseconds, at };
-    if (this.#sum.bytes > MEASURED_BYTES_MIN) this.throughput = (this.#sum.bytes * 8000) / Math.max(this.#sum.milliseconds, 1);
+    this.#sum = {
+      bytes: this.#sum.bytes * kept + bytes,
+      milliseconds: this.#sum.milliseconds * kept + milliseconds,
+      at,
+    };
+    if (this.#sum.bytes > MEASURED_BYTES_MIN)
+      this.throughput = (this.#sum.bytes * 8000) / Math.max(this.#sum.milliseconds, 1);
   }
 
   /**

@@ -14,7 +14,15 @@ import { WebRtcEngine } from './webrtc.js';
 
 /** Failures of a protocol that another may not have. */
 const PROTOCOL_FAILURES = ['unsupported', 'media-unreachable', 'overloaded', 'bad-address'];
-const FINAL_FAILURES = ['bad-address', 'kicked', 'no-licence', 'token-required', 'token-expired', 'token-invalid', 'not-allowed'];
+const FINAL_FAILURES = [
+  'bad-address',
+  'kicked',
+  'no-licence',
+  'token-required',
+  'token-expired',
+  'token-invalid',
+  'not-allowed',
+];
 /** Poll interval while a stream is not live. */
 const NOT_LIVE_RETRY_MS = 1000;
 /** Waits for a full node before another protocol is tried: a crowd that joins at once fills it for only seconds. */
@@ -50,7 +58,10 @@ export class Attempts {
    * @param {Route} route
    */
   constructor(protocol, video, route) {
-    const wanted = [...(protocol === 'http' ? [] : [WebRtcEngine]), ...(protocol === 'webrtc' ? [] : [HttpEngine, NativeEngine])];
+    const wanted = [
+      ...(protocol === 'http' ? [] : [WebRtcEngine]),
+      ...(protocol === 'webrtc' ? [] : [HttpEngine, NativeEngine]),
+    ];
     this.#engines = wanted.filter((one) => one.isSupported(video));
     this.#route = route;
   }
@@ -89,7 +100,8 @@ export class Attempts {
     // A new start gets a new pass or other renditions, or else the real reason.
     if (hasPlayed && error.code !== 'kicked' && error.code !== 'unsupported') return again;
     const later = { error, delayMs: retryDelay(this.#failures - 1, cause) };
-    if (hasStatus(cause, ...DENIED) && this.#hasEverPlayed && awaitsOwnSlot(cause, this.#failures)) return { ...later, error: null };
+    if (hasStatus(cause, ...DENIED) && this.#hasEverPlayed && awaitsOwnSlot(cause, this.#failures))
+      return { ...later, error: null };
     if (await this.#moves(cause, error, server)) return again;
     if (error.code === 'overloaded' && this.#overloadWaits < OVERLOAD_WAITS) {
       this.#overloadWaits += 1;
@@ -109,8 +121,9 @@ export class Attempts {
   async #moves(cause, error, server) {
     const route = this.#route;
     const isNodeFailure = hasStatus(cause, ...UNAVAILABLE) || (error.code === 'media-unreachable' && !this.hasFallback);
-    if (!route.several || !isNodeFailure || (this.hasFallback && this.#failures > route.otherServers().length + 1)) return false;
-    return await route.findServer(hasStatus(cause, 0) ? null : server) !== server;
+    if (!route.several || !isNodeFailure || (this.hasFallback && this.#failures > route.otherServers().length + 1))
+      return false;
+    return (await route.findServer(hasStatus(cause, 0) ? null : server)) !== server;
   }
 
   /**
@@ -121,8 +134,13 @@ export class Attempts {
     if (code === 'overloaded' && this.engine !== WebRtcEngine) return false;
     if (PROTOCOL_FAILURES.includes(code)) return true;
     // A CDN without the WHEP path fails the CORS preflight, which looks like a network error.
-    return code === 'unreachable' && this.engine === WebRtcEngine && this.hasFallback && !this.#hasEverPlayed
-      && lives(server, 4 * PROBE_MS);
+    return (
+      code === 'unreachable' &&
+      this.engine === WebRtcEngine &&
+      this.hasFallback &&
+      !this.#hasEverPlayed &&
+      lives(server, 4 * PROBE_MS)
+    );
   }
 
   /**
@@ -137,7 +155,7 @@ export class Attempts {
       return { error: null, delayMs: 0 };
     }
     this.#index = 0;
-    const reported = error.code === 'bad-address' ? error : this.#firstError ?? error;
+    const reported = error.code === 'bad-address' ? error : (this.#firstError ?? error);
     reported.fatal = reported.code === 'bad-address' && !this.#hasEverPlayed;
     return { ...later, error: reported };
   }

@@ -25,14 +25,24 @@ const hundreds = (value) => (typeof value === 'number' ? Math.round(value / 100)
 export function formatCmcd({ bitrate, bufferMs, throughput, rate, latencyMs, dropped, protocol }, more) {
   /** @type {Record<string, string | number | boolean | null | undefined>} */
   const keys = {
-    v: 2, st: 'l', sf: protocol === 'webrtc' ? 'o' : 'h', bl: hundreds(bufferMs), br: bitrate && Math.round(bitrate / 1000),
-    mtp: hundreds(throughput && throughput / 1000), pr: rate === 1 ? null : rate, dfa: dropped,
-    ltc: latencyMs && Math.round(latencyMs), ...more,
+    v: 2,
+    st: 'l',
+    sf: protocol === 'webrtc' ? 'o' : 'h',
+    bl: hundreds(bufferMs),
+    br: bitrate && Math.round(bitrate / 1000),
+    mtp: hundreds(throughput && throughput / 1000),
+    pr: rate === 1 ? null : rate,
+    dfa: dropped,
+    ltc: latencyMs && Math.round(latencyMs),
+    ...more,
   };
-  return Object.entries(keys).filter(([, value]) => value !== null && value !== undefined && value !== false)
-    .sort(([a], [b]) => (a < b ? -1 : 1)).map(([key, value]) => {
+  return Object.entries(keys)
+    .filter(([, value]) => value !== null && value !== undefined && value !== false)
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .map(([key, value]) => {
       if (value === true) return key;
       if (CMCD_LISTS.includes(key)) return `${key}=(${value})`;
       return `${key}=${typeof value === 'string' && !CMCD_TOKENS.includes(key) ? JSON.stringify(value) : value}`;
-    }).join();
+    })
+    .join();
 }

@@ -71,8 +71,16 @@ export class Controls {
   #latency = create('span', { class: 'latency', title: 'Latency' });
   #quality = create('select', { 'aria-label': 'Quality', hidden: '' });
   #full = create('button', { type: 'button' });
-  #bar = create('div', { class: 'bar', part: 'controls' },
-    this.#toggle, this.#mute, this.#volume, this.#latency, this.#quality, this.#full);
+  #bar = create(
+    'div',
+    { class: 'bar', part: 'controls' },
+    this.#toggle,
+    this.#mute,
+    this.#volume,
+    this.#latency,
+    this.#quality,
+    this.#full,
+  );
   #timers = { idle: 0, notice: 0 };
   #listedAt = -Infinity;
   #hasChosenAudio = false;
@@ -95,8 +103,12 @@ export class Controls {
     for (const button of [this.#mute, this.#unmute]) button.addEventListener('click', () => this.toggleMute());
     this.#full.addEventListener('click', () => this.toggleFullscreen());
     this.video.addEventListener('dblclick', () => this.toggleFullscreen());
-    this.#volume.addEventListener('input', () => Object.assign(this.audible, { volume: this.#volume.valueAsNumber, muted: false }));
-    this.#quality.addEventListener('change', () => { host.quality = this.#quality.value; });
+    this.#volume.addEventListener('input', () =>
+      Object.assign(this.audible, { volume: this.#volume.valueAsNumber, muted: false }),
+    );
+    this.#quality.addEventListener('change', () => {
+      host.quality = this.#quality.value;
+    });
     root.addEventListener('volumechange', () => this.#show(), { capture: true });
     for (const type of ['pointermove', 'pointerdown', 'focusin']) host.addEventListener(type, () => this.#wake());
     this.#show();
@@ -110,7 +122,8 @@ export class Controls {
      * @param {string} type
      * @param {(detail: T) => void} listener
      */
-    const on = (type, listener) => player.addEventListener(type, (event) => listener(/** @type {CustomEvent<T>} */ (event).detail));
+    const on = (type, listener) =>
+      player.addEventListener(type, (event) => listener(/** @type {CustomEvent<T>} */ (event).detail));
     on('state', () => {
       this.#show();
       this.#wake();
@@ -150,7 +163,10 @@ export class Controls {
   #wake() {
     this.#bar.classList.remove('idle');
     clearTimeout(this.#timers.idle);
-    this.#timers.idle = setTimeout(() => this.#bar.classList.toggle('idle', this.#player?.state === 'playing'), IDLE_MS);
+    this.#timers.idle = setTimeout(
+      () => this.#bar.classList.toggle('idle', this.#player?.state === 'playing'),
+      IDLE_MS,
+    );
     if (performance.now() - this.#listedAt < QUALITIES_MS) return;
     this.#listedAt = performance.now();
     this.#player?.refreshQualities();
@@ -166,7 +182,8 @@ export class Controls {
     const isAudioOnly = state === 'playing' && Boolean(stats?.audioCodec) && !stats?.codec;
     const text = (!ad && (isAudioOnly ? 'Audio only' : message)) || '';
     const reason = error?.fatal && !['token-required', 'token-expired'].includes(error.code) ? error.reason : '';
-    if (this.#message.textContent !== text + reason) this.#message.replaceChildren(text, ...(reason ? [create('small', {}, reason)] : []));
+    if (this.#message.textContent !== text + reason)
+      this.#message.replaceChildren(text, ...(reason ? [create('small', {}, reason)] : []));
     // Most interruptions are over before a message would help.
     this.#message.classList.toggle('late', !error && ['connecting', 'reconnecting', 'buffering'].includes(state));
     this.#centre.classList.toggle('locked', state === 'locked');
@@ -199,6 +216,8 @@ export class Controls {
     if (error === this.#player?.error) return;
     this.#notice.textContent = error.message;
     clearTimeout(this.#timers.notice);
-    this.#timers.notice = setTimeout(() => { this.#notice.textContent = ''; }, NOTICE_MS);
+    this.#timers.notice = setTimeout(() => {
+      this.#notice.textContent = '';
+    }, NOTICE_MS);
   }
 }

@@ -78,12 +78,17 @@ export class Downloads {
    */
   async #get(path, query, signal, isMeasured = false) {
     const { route, stream } = this.#context;
-    const search = Object.entries(query).map(([key, value]) => `${key}=${encodeURIComponent(value ?? '')}`).join('&');
-    const response = await route.request(`/hls/${stream}/${path}${search && `?${search}`}`,
-      { signal: firstOf([signal, AbortSignal.timeout(this.#timeoutMs)]) });
+    const search = Object.entries(query)
+      .map(([key, value]) => `${key}=${encodeURIComponent(value ?? '')}`)
+      .join('&');
+    const response = await route.request(`/hls/${stream}/${path}${search && `?${search}`}`, {
+      signal: firstOf([signal, AbortSignal.timeout(this.#timeoutMs)]),
+    });
     const done = route.trackRequest();
     try {
-      return isMeasured && response.body ? await this.#measured(response.body) : new Uint8Array(await response.arrayBuffer());
+      return isMeasured && response.body
+        ? await this.#measured(response.body)
+        : new Uint8Array(await response.arrayBuffer());
     } catch {
       throw new NodeError(0, 'unreachable', 'The response was cut off.', null);
     } finally {

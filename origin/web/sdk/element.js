@@ -174,4 +174,5 @@ export class HeadwaterPlayer extends ElementBase {
   }
 }
 
-if (globalThis.customElements && !customElements.get('headwater-player')) customElements.define('headwater-player', HeadwaterPlayer);
+if (globalThis.customElements && !customElements.get('headwater-player'))
+  customElements.define('headwater-player', HeadwaterPlayer);

@@ -8,9 +8,14 @@
 export function cover(video, element) {
   element.className = 'held';
   Object.assign(element.style, {
-    position: 'absolute', pointerEvents: 'none', objectFit: getComputedStyle(video).objectFit, background: '#05080a',
-    left: `${video.offsetLeft}px`, top: `${video.offsetTop}px`,
-    width: `${video.offsetWidth}px`, height: `${video.offsetHeight}px`,
+    position: 'absolute',
+    pointerEvents: 'none',
+    objectFit: getComputedStyle(video).objectFit,
+    background: '#05080a',
+    left: `${video.offsetLeft}px`,
+    top: `${video.offsetTop}px`,
+    width: `${video.offsetWidth}px`,
+    height: `${video.offsetHeight}px`,
   });
   let top = /** @type {Element} */ (video);
   // A held frame belongs below an ad or a slate.

@@ -79,13 +79,24 @@ export class HttpEngine {
         new Licences(this.#context, reject).follow(signal);
         for (const track of this.#tracks) track.run().catch(reject);
         video.addEventListener('error', () => reject(new Error(video.error?.message)), { signal });
-        video.addEventListener('waiting', () => {
-          if (this.#isPlaced && !video.seeking) this.#steering.noteStall(performance.now());
-        }, { signal });
-        video.addEventListener('playing', () => { this.#hasStarted = this.#isPlaced; }, { signal });
+        video.addEventListener(
+          'waiting',
+          () => {
+            if (this.#isPlaced && !video.seeking) this.#steering.noteStall(performance.now());
+          },
+          { signal },
+        );
+        video.addEventListener(
+          'playing',
+          () => {
+            this.#hasStarted = this.#isPlaced;
+          },
+          { signal },
+        );
       });
     } catch (error) {
-      if (error instanceof PlayerError && error.code === 'stream-ended') await pause(this.#aheadSeconds() * 1000, signal);
+      if (error instanceof PlayerError && error.code === 'stream-ended')
+        await pause(this.#aheadSeconds() * 1000, signal);
       if (!(error instanceof StreamChanged)) throw error;
     }
   }
@@ -108,24 +119,38 @@ export class HttpEngine {
     const opened = nextEvent(source, ['sourceopen'], signal).finally(() => URL.revokeObjectURL(url));
     const audio = await this.#listRenditions(signal);
     const first = this.#ladder.length > 0 ? this.#adaptation.choose(this.#allowed(), null, performance.now()) : null;
-    const loading = [first, audio].filter((one) => one !== null).map(async (rendition) => {
-      const began = performance.now();
-      const playlist = await this.#downloads.playlist(rendition, null, signal);
-      if (!playlist.next) throw new PlayerError('stream-ended');
-      return { rendition, playlist, roundTripMs: performance.now() - began };
-    });
+    const loading = [first, audio]
+      .filter((one) => one !== null)
+      .map(async (rendition) => {
+        const began = performance.now();
+        const playlist = await this.#downloads.playlist(rendition, null, signal);
+        if (!playlist.next) throw new PlayerError('stream-ended');
+        return { rendition, playlist, roundTripMs: performance.now() - began };
+      });
     const loaded = await Promise.all(loading);
     this.#context.resume();
     await Promise.all([opened, Promise.race([status.ready, pause(STATUS_WAIT_MS)])]);
     signal.throwIfAborted();
     source.duration = Infinity;
-    this.#tracks = loaded.map((one, at) => new Track(one, new TrackBuffer(source, one.rendition), {
-      downloads: this.#downloads,
-      startTime: (playlist) => this.#startTime(playlist),
-      onJump: (playlist) => { if (at === 0) this.#onJump(playlist); },
-      onMedia: (wall) => this.#onMedia(wall),
-      onPlaylist: (playlist) => { if (at === 0) this.#onPlaylist(playlist, signal); },
-    }, signal));
+    this.#tracks = loaded.map(
+      (one, at) =>
+        new Track(
+          one,
+          new TrackBuffer(source, one.rendition),
+          {
+            downloads: this.#downloads,
+            startTime: (playlist) => this.#startTime(playlist),
+            onJump: (playlist) => {
+              if (at === 0) this.#onJump(playlist);
+            },
+            onMedia: (wall) => this.#onMedia(wall),
+            onPlaylist: (playlist) => {
+              if (at === 0) this.#onPlaylist(playlist, signal);
+            },
+          },
+          signal,
+        ),
+    );
   }
 
   /**
@@ -136,9 +161,11 @@ export class HttpEngine {
     const { text, pass } = await this.#downloads.multivariant(this.#tracks[0]?.rendition ?? null, signal);
     if (!text.startsWith('#EXTM3U')) throw new PlayerError('bad-address', 'the answer is not a playlist');
     const listed = parseMultivariant(text);
-    const [video, audio] = [listed.video, listed.audio].map((renditions) => renditions
-      .filter((one) => mediaSourceClass().isTypeSupported(mimeTypeOf(one)))
-      .map((one) => ({ ...one, folder: pass + one.folder })));
+    const [video, audio] = [listed.video, listed.audio].map((renditions) =>
+      renditions
+        .filter((one) => mediaSourceClass().isTypeSupported(mimeTypeOf(one)))
+        .map((one) => ({ ...one, folder: pass + one.folder })),
+    );
     if (listed.video.length > 0 ? video.length === 0 : audio.length === 0) {
       throw new PlayerError('unsupported', `it lacks ${[...listed.video, ...listed.audio].map(({ codec }) => codec)}`);
     }
@@ -227,8 +254,11 @@ export class HttpEngine {
     const [lowest, target] = [this.#steering.lowestLag(now), this.#targetLag() ?? -Infinity];
     if (lowest === null || !this.#tracks.every((track) => track.hasBacklog)) return;
     const wanted = this.#tracks[0].timeline.timeOf(now - Math.max(lowest, target));
-    const range = this.#rangeAfterHole(now - target)
-      ?? this.#ranges().filter(({ start }) => wanted !== null && start <= wanted).at(-1);
+    const range =
+      this.#rangeAfterHole(now - target) ??
+      this.#ranges()
+        .filter(({ start }) => wanted !== null && start <= wanted)
+        .at(-1);
     if (wanted === null || !range || (video.paused && this.#isPlaced)) return;
     const reachable = Math.max(range.start, Math.min(wanted, range.end - START_SECONDS));
     const isAtHole = video.currentTime < range.start - 0.001 && this.#isStarved();
@@ -245,7 +275,9 @@ export class HttpEngine {
   /** The renditions that the viewer's choice allows, largest first. */
   #allowed() {
     const now = performance.now();
-    const usable = this.#ladder.filter(({ folder }) => now - (this.#failedAt.get(folder) ?? -Infinity) > RENDITION_RETRY_MS);
+    const usable = this.#ladder.filter(
+      ({ folder }) => now - (this.#failedAt.get(folder) ?? -Infinity) > RENDITION_RETRY_MS,
+    );
     const from = usable.length > 0 ? usable : this.#ladder;
     const best = bestWithin(from, this.#context.maxHeight());
     return from.filter(({ height }) => height <= (best?.height ?? 0));
@@ -285,11 +317,16 @@ export class HttpEngine {
     this.#previous = { at, bytes, frames, bitrate };
     const renditions = this.#tracks.map(({ rendition }) => rendition);
     const stats = {
-      bitrate, frames, dropped, fps: (frames - previous.frames) / seconds,
+      bitrate,
+      frames,
+      dropped,
+      fps: (frames - previous.frames) / seconds,
       codec: renditions.find(({ height }) => height > 0)?.codec ?? null,
       audioCodec: renditions.find(({ height }) => height === 0)?.codec ?? null,
-      bufferMs: this.#aheadSeconds() * 1000, rttMs: this.#tracks[0].roundTripMs,
-      throughput: this.#adaptation.throughput, rate: video.playbackRate,
+      bufferMs: this.#aheadSeconds() * 1000,
+      rttMs: this.#tracks[0].roundTripMs,
+      throughput: this.#adaptation.throughput,
+      rate: video.playbackRate,
     };
     const isFlowing = video.readyState >= video.HAVE_FUTURE_DATA;
     if (isFlowing && this.#isPlaced) return { stats, state: 'playing' };

@@ -76,7 +76,9 @@ export class Interstitials {
       try {
         const url = withQuery(`${route.server.url}/play/${stream}/-/breaks`, { token, after });
         const until = firstOf([signal, route.leaving, AbortSignal.timeout(BREAKS_TIMEOUT_MS)]);
-        const { version, breaks } = /** @type {{version: string, breaks: AdBreak[]}} */ (await json(url, { signal: until }));
+        const { version, breaks } = /** @type {{version: string, breaks: AdBreak[]}} */ (
+          await json(url, { signal: until })
+        );
         this.#slots = breaks.flatMap(slotsOf);
         // A node that shuts down answers at once.
         if (version === after) await pause(backOff(1), signal);
@@ -92,19 +94,25 @@ export class Interstitials {
   #tick() {
     const { mediaTime, state, time, latency } = this.#player;
     // The browser's own HLS may not tell capture times.
-    const now = state === 'locked' ? Infinity : mediaTime ?? time - (latency ?? 0);
+    const now = state === 'locked' ? Infinity : (mediaTime ?? time - (latency ?? 0));
     const near = this.#slots.filter(({ from, to }) => from - PRELOAD_MS < now && now < to);
     for (const id of this.#videos.keys()) if (!near.some((slot) => slot.id === id)) this.#release(id, true);
     for (const slot of near) if (!this.#videos.has(slot.id)) this.#load(slot);
     const due = near.find(({ from }) => from <= now);
     const video = due && this.#videos.get(due.id);
-    if (video && !this.current && state === 'playing' && video.readyState >= video.HAVE_FUTURE_DATA) this.#show(due, video, now - due.from);
+    if (video && !this.current && state === 'playing' && video.readyState >= video.HAVE_FUTURE_DATA)
+      this.#show(due, video, now - due.from);
     this.#reportProgress();
   }
 
   /** @param {Slot} slot */
   #load({ id, ad }) {
-    const video = Object.assign(document.createElement('video'), { preload: 'auto', playsInline: true, muted: true, ariaLabel: 'Advertisement' });
+    const video = Object.assign(document.createElement('video'), {
+      preload: 'auto',
+      playsInline: true,
+      muted: true,
+      ariaLabel: 'Advertisement',
+    });
     video.addEventListener('ended', () => this.#release(id));
     video.addEventListener('error', () => {
       this.#emit({ event: 'error', id, ad });
@@ -123,7 +131,11 @@ export class Interstitials {
     const stream = this.#player.video;
     const skipped = lateMs > LATE_MS ? lateMs / slot.ad.duration_ms : 0;
     if (skipped) video.currentTime = lateMs / 1000;
-    this.current = { slot, video, unreported: Object.entries(MILESTONES).filter(([event, share]) => share >= skipped || event === 'impression') };
+    this.current = {
+      slot,
+      video,
+      unreported: Object.entries(MILESTONES).filter(([event, share]) => share >= skipped || event === 'impression'),
+    };
     Object.assign(video, { muted: stream.muted, volume: stream.volume });
     stream.muted = true;
     cover(stream, video);
@@ -134,12 +146,17 @@ export class Interstitials {
 
   #reportProgress() {
     if (!this.current || this.current.video.played.length === 0) return;
-    const { slot: { id, ad }, video, unreported } = this.current;
+    const {
+      slot: { id, ad },
+      video,
+      unreported,
+    } = this.current;
     while (unreported.length > 0 && unreported[0][1] <= video.currentTime / video.duration) {
       const [[event]] = unreported.splice(0, 1);
       this.#emit({ event, id, ad });
       for (const [, url] of ad.trackers.filter(([name]) => name === event)) {
-        const address = url.replaceAll('[CACHEBUSTING]', String(Math.floor(1e7 + Math.random() * 9e7)))
+        const address = url
+          .replaceAll('[CACHEBUSTING]', String(Math.floor(1e7 + Math.random() * 9e7)))
           .replaceAll('[TIMESTAMP]', encodeURIComponent(new Date().toISOString()));
         // Ad blockers refuse these.
         fetch(address, { mode: 'no-cors', credentials: 'include', keepalive: true }).catch(() => {});

@@ -36,7 +36,9 @@ export class Licences {
 
   /** @param {AbortSignal} signal */
   follow(signal) {
-    this.#context.video.addEventListener('encrypted', (event) => this.#onEncrypted(event).catch(this.#onFailure), { signal });
+    this.#context.video.addEventListener('encrypted', (event) => this.#onEncrypted(event).catch(this.#onFailure), {
+      signal,
+    });
     signal.addEventListener('abort', () => this.#closeSessions(0));
   }
 
@@ -44,21 +46,30 @@ export class Licences {
   async #chooseSystem() {
     const { video, options } = this.#context;
     /** @param {string} contentType */
-    const capabilities = (contentType) => ['cbcs', 'cenc'].map((encryptionScheme) => ({ contentType, encryptionScheme }));
-    const wanted = [{ initDataTypes: ['cenc', 'sinf', 'skd'], videoCapabilities: capabilities('video/mp4; codecs="avc1.42E01E"'),
-      audioCapabilities: capabilities('audio/mp4; codecs="mp4a.40.2"') }];
+    const capabilities = (contentType) =>
+      ['cbcs', 'cenc'].map((encryptionScheme) => ({ contentType, encryptionScheme }));
+    const wanted = [
+      {
+        initDataTypes: ['cenc', 'sinf', 'skd'],
+        videoCapabilities: capabilities('video/mp4; codecs="avc1.42E01E"'),
+        audioCapabilities: capabilities('audio/mp4; codecs="mp4a.40.2"'),
+      },
+    ];
     const servers = { ...options.drm, [CLEARKEY]: options.drm?.[CLEARKEY] ?? {} };
     for (const [name, given] of Object.entries(servers)) {
       // A refusal means that the browser lacks this system.
       const access = await navigator.requestMediaKeySystemAccess?.(name, wanted).catch(() => null);
       if (!access) continue;
       const server = typeof given === 'string' ? { url: given } : given;
-      const keys = video.mediaKeys ?? await access.createMediaKeys();
+      const keys = video.mediaKeys ?? (await access.createMediaKeys());
       if (server.certificate) await keys.setServerCertificate(await (await request(server.certificate)).arrayBuffer());
       await video.setMediaKeys(keys);
       return { keys, server };
     }
-    throw new PlayerError('no-licence', window.isSecureContext ? 'this browser has none of its DRM systems' : 'DRM needs an https page');
+    throw new PlayerError(
+      'no-licence',
+      window.isSecureContext ? 'this browser has none of its DRM systems' : 'DRM needs an https page',
+    );
   }
 
   /** @param {MediaEncryptedEvent} event */
@@ -89,7 +100,8 @@ export class Licences {
         return;
       } catch (error) {
         if (!url && hasStatus(error, ...DENIED)) throw error;
-        if (tries >= LICENCE_TRIES || hasStatus(error, 400, 404, ...DENIED)) throw new PlayerError('no-licence', messageOf(error));
+        if (tries >= LICENCE_TRIES || hasStatus(error, 400, 404, ...DENIED))
+          throw new PlayerError('no-licence', messageOf(error));
         await pause(backOff(tries));
       }
     }

@@ -29,7 +29,10 @@ const PAYMENT_POLL_MS = 2000;
 
 /** @type {Partial<Record<PlayerState, string>>} */
 const STATE_MESSAGES = {
-  connecting: 'Connecting', reconnecting: 'Reconnecting', buffering: 'Buffering', paused: 'Paused',
+  connecting: 'Connecting',
+  reconnecting: 'Reconnecting',
+  buffering: 'Buffering',
+  paused: 'Paused',
   away: 'The stream is interrupted',
 };
 
@@ -127,8 +130,14 @@ export class Player extends EventTarget {
   get stats() {
     const { videoWidth, videoHeight } = this.video;
     return {
-      ...this.#mediaStats, ...this.#counts, protocol: this.#engine?.name ?? null, node: this.route?.server.name ?? null,
-      width: videoWidth || null, height: videoHeight || null, latencyMs: this.latency, targetMs: this.#status.targetMs,
+      ...this.#mediaStats,
+      ...this.#counts,
+      protocol: this.#engine?.name ?? null,
+      node: this.route?.server.name ?? null,
+      width: videoWidth || null,
+      height: videoHeight || null,
+      latencyMs: this.latency,
+      targetMs: this.#status.targetMs,
     };
   }
 
@@ -241,8 +250,17 @@ export class Player extends EventTarget {
       const usedToken = this.token;
       /** @type {EngineContext} */
       const context = {
-        video: this.video, stream, route, status: this.#status, hold: this.#hold, options, hasFallback, isWaiting,
-        resume: () => this.#resume(), maxHeight: () => this.#maxHeight(), cmcd: (keys) => this.#cmcd(keys),
+        video: this.video,
+        stream,
+        route,
+        status: this.#status,
+        hold: this.#hold,
+        options,
+        hasFallback,
+        isWaiting,
+        resume: () => this.#resume(),
+        maxHeight: () => this.#maxHeight(),
+        cmcd: (keys) => this.#cmcd(keys),
       };
       const cause = await this.#attempt(new Class(context), signal);
       if (signal.aborted) return;
@@ -253,7 +271,11 @@ export class Player extends EventTarget {
       if (hasPlayed) this.#counts.reconnects += 1;
       if (hasPlayed) this.#rebuffering.since ??= performance.now();
       if (hasPlayed) this.#setState('reconnecting');
-      const { error, delayMs } = await attempts.after({ error: cause, server: hasPlayed ? route.server : server, hasPlayed });
+      const { error, delayMs } = await attempts.after({
+        error: cause,
+        server: hasPlayed ? route.server : server,
+        hasPlayed,
+      });
       if (signal.aborted) return;
       if (error?.fatal && this.token !== usedToken && error.code !== 'kicked') continue;
       if (error?.fatal) throw error;
@@ -357,21 +379,33 @@ export class Player extends EventTarget {
     };
     video.requestVideoFrameCallback?.(onFrame);
     video.addEventListener('resize', () => this.refreshQualities(), { signal });
-    video.addEventListener('waiting', () => {
-      if (this.state !== 'playing' || video.seeking || video.srcObject) return;
-      this.#counts.stalls += 1;
-      this.#rebuffering.since ??= performance.now();
-      this.#stalledAt = [...this.#stalledAt.slice(1 - SLOW_STALLS), performance.now()];
-    }, { signal });
+    video.addEventListener(
+      'waiting',
+      () => {
+        if (this.state !== 'playing' || video.seeking || video.srcObject) return;
+        this.#counts.stalls += 1;
+        this.#rebuffering.since ??= performance.now();
+        this.#stalledAt = [...this.#stalledAt.slice(1 - SLOW_STALLS), performance.now()];
+      },
+      { signal },
+    );
     // Media keys pause the video, and so may leaving picture-in-picture or full screen.
-    video.addEventListener('pause', () => {
-      if (this.#hasPlayed && video.paused && !video.ended) this.#setState('paused');
-    }, { signal });
+    video.addEventListener(
+      'pause',
+      () => {
+        if (this.#hasPlayed && video.paused && !video.ended) this.#setState('paused');
+      },
+      { signal },
+    );
     video.addEventListener('webkitendfullscreen', () => this.#resume(), { signal });
-    window.addEventListener('pagehide', () => {
-      this.pause();
-      window.addEventListener('pageshow', () => this.play(), { once: true });
-    }, { signal });
+    window.addEventListener(
+      'pagehide',
+      () => {
+        this.pause();
+        window.addEventListener('pageshow', () => this.play(), { once: true });
+      },
+      { signal },
+    );
   }
 
   /** Plays muted if the browser blocks autoplay with audio. Phones that save power block that too. */
@@ -407,7 +441,8 @@ export class Player extends EventTarget {
     this.#status.checkForSleep();
     if (this.#status.isLocked()) throw new PlayerError('payment-required');
     const { mediaTime } = this;
-    const unseen = this.state === 'playing' && mediaTime !== this.#mediaTime && mediaTime ? this.time - mediaTime : null;
+    const unseen =
+      this.state === 'playing' && mediaTime !== this.#mediaTime && mediaTime ? this.time - mediaTime : null;
     const latency = sorted[sorted.length >> 1] ?? unseen;
     const { stats, state } = await engine.measure(latency);
     if (engine !== this.#engine) return;
@@ -434,10 +469,12 @@ export class Player extends EventTarget {
    */
   #giveNotices(now, latency) {
     const { offsetMs, targetMs } = this.#status;
-    const isLate = offsetMs !== null && this.#engine?.name !== 'native' && (latency ?? 0) > (targetMs ?? 0) + SLOW_LATENCY_MS;
+    const isLate =
+      offsetMs !== null && this.#engine?.name !== 'native' && (latency ?? 0) > (targetMs ?? 0) + SLOW_LATENCY_MS;
     if (!isLate && (latency !== null || this.state !== 'playing')) this.#onTimeAt = now;
     const stallsOften = now - (this.#stalledAt.at(-SLOW_STALLS) ?? -Infinity) < SLOW_STALLS_WITHIN_MS;
-    if ((isLate && now - this.#onTimeAt > SLOW_FOR_MS) || stallsOften || this.#mediaStats.keyframesOnly) this.#notify('slow-connection');
+    if ((isLate && now - this.#onTimeAt > SLOW_FOR_MS) || stallsOften || this.#mediaStats.keyframesOnly)
+      this.#notify('slow-connection');
     if (this.state === 'playing' && Math.abs(this.#status.deviceErrorMs) > WRONG_CLOCK_MS) this.#notify('wrong-clock');
   }
 
@@ -470,7 +507,10 @@ export class Player extends EventTarget {
   /** @param {Record<string, string | number | boolean>} keys */
   #cmcd(keys) {
     // Totals go with events alone.
-    return formatCmcd({ ...this.stats, ...(!keys.e && { dropped: null }) }, { sid: this.#session, cid: parseSource(this.#options.src).stream, ...keys });
+    return formatCmcd(
+      { ...this.stats, ...(!keys.e && { dropped: null }) },
+      { sid: this.#session, cid: parseSource(this.#options.src).stream, ...keys },
+    );
   }
 
   #maxHeight() {
@@ -480,7 +520,8 @@ export class Player extends EventTarget {
   #emitQuality() {
     const { videoWidth: width, videoHeight: height } = this.video;
     const [best] = this.qualities;
-    const limit = height >= (this.qualities.find((one) => one.height <= this.#maxHeight())?.height ?? 0) ? 'chosen' : 'connection';
+    const limit =
+      height >= (this.qualities.find((one) => one.height <= this.#maxHeight())?.height ?? 0) ? 'chosen' : 'connection';
     const reason = !best || height >= best.height ? 'highest' : limit;
     this.#emit('quality', { width, height, reason, qualities: this.qualities });
   }

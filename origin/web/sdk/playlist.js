@@ -51,7 +51,9 @@ export function parseMultivariant(text) {
   /** @type {Map<string, Rendition>} */
   const renditions = new Map();
   /** @param {Rendition} rendition */
-  const add = (rendition) => { if (!renditions.has(rendition.folder)) renditions.set(rendition.folder, rendition); };
+  const add = (rendition) => {
+    if (!renditions.has(rendition.folder)) renditions.set(rendition.folder, rendition);
+  };
   for (const [at, line] of lines.entries()) {
     if (!line.startsWith('#EXT-X-STREAM-INF:')) continue;
     const codecs = attribute(line, 'CODECS').split(',');
@@ -63,7 +65,9 @@ export function parseMultivariant(text) {
     if (audio) add({ folder: folderOf(attribute(audio, 'URI')), codec: codecs[1], width: 0, height: 0, bitrate: 0 });
   }
   const all = [...renditions.values()];
-  const video = all.filter(({ codec }) => !isAudioCodec(codec)).sort((a, b) => b.height - a.height || b.bitrate - a.bitrate);
+  const video = all
+    .filter(({ codec }) => !isAudioCodec(codec))
+    .sort((a, b) => b.height - a.height || b.bitrate - a.bitrate);
   return { video, audio: all.filter(({ codec }) => isAudioCodec(codec)) };
 }
 
@@ -89,7 +93,15 @@ export function parsePlaylist(text) {
     } else if (tag === 'PROGRAM-DATE-TIME') {
       // The node dates every segment.
       playlist.edge = Date.parse(value.replace(/(\.\d{3})\d+/, '$1'));
-      playlist.segments.push({ seq, init, wall: playlist.edge, parts: 0, isIndependent: true, isComplete: false, isGap: false });
+      playlist.segments.push({
+        seq,
+        init,
+        wall: playlist.edge,
+        parts: 0,
+        isIndependent: true,
+        isComplete: false,
+        isGap: false,
+      });
       seq += 1;
     } else if (segment && tag === 'PART') {
       if (segment.parts === 0) segment.isIndependent = attribute(line, 'INDEPENDENT') === 'YES';

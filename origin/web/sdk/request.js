@@ -13,8 +13,9 @@ const SEGMENT = /^[A-Za-z0-9._~-]{1,64}$/;
  */
 export function validName(name) {
   const segments = name.split('/');
-  return segments.length <= 8
-    && segments.every((segment) => SEGMENT.test(segment) && !['.', '..', '-'].includes(segment));
+  return (
+    segments.length <= 8 && segments.every((segment) => SEGMENT.test(segment) && !['.', '..', '-'].includes(segment))
+  );
 }
 
 /** A failed request to the node. */
@@ -118,9 +119,15 @@ export async function problem(response) {
   if ((response.headers.get('content-type') ?? '').includes('json')) {
     body = await response.json().catch(() => ({}));
   }
-  const slug = String(body.type ?? '').split(/[/:#]/).pop() ?? '';
-  const summary = BY_PROBLEM_TYPE[slug] ?? body.title ?? BY_STATUS[response.status]
-    ?? `The node responded with status ${response.status}.`;
+  const slug =
+    String(body.type ?? '')
+      .split(/[/:#]/)
+      .pop() ?? '';
+  const summary =
+    BY_PROBLEM_TYPE[slug] ??
+    body.title ??
+    BY_STATUS[response.status] ??
+    `The node responded with status ${response.status}.`;
   const detail = body.detail && body.detail !== summary ? ` ${body.detail}` : '';
   const after = Number.parseFloat(response.headers.get('retry-after') ?? '');
   const retryAfter = Number.isFinite(after) ? Math.min(Math.max(after, 0), 60) : null;

@@ -83,7 +83,10 @@ export class RoomLink {
     const { base, stream, token } = parseSource(options.src);
     options.token ??= token;
     if (signal.aborted) return;
-    const servers = new Servers(base, (options.servers ?? []).map((one) => baseOf(one)).filter((one) => one !== null));
+    const servers = new Servers(
+      base,
+      (options.servers ?? []).map((one) => baseOf(one)).filter((one) => one !== null),
+    );
     const route = new Route(servers);
     this.#route = route;
     route.start();
@@ -126,12 +129,22 @@ export class RoomLink {
     const socket = new WebSocket(withQuery(url.replace(/^http/, 'ws'), { after: this.#cursor }));
     const ended = new AbortController();
     let code = 0;
-    socket.addEventListener('close', (event) => { code = event.code; }, { signal: ended.signal });
-    socket.addEventListener('message', ({ data }) => {
-      const message = JSON.parse(data);
-      if (message.kind === 'welcome') this.#socket = socket;
-      this.#receive(message);
-    }, { signal: ended.signal });
+    socket.addEventListener(
+      'close',
+      (event) => {
+        code = event.code;
+      },
+      { signal: ended.signal },
+    );
+    socket.addEventListener(
+      'message',
+      ({ data }) => {
+        const message = JSON.parse(data);
+        if (message.kind === 'welcome') this.#socket = socket;
+        this.#receive(message);
+      },
+      { signal: ended.signal },
+    );
     this.#expect();
     const timer = setInterval(() => {
       const now = performance.now();

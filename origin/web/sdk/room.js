@@ -33,13 +33,16 @@ export class Room extends EventTarget {
     super();
     this.#options = options;
     this.#cues = new Cues(options.player ?? null, (message) => this.#show(message));
-    this.#link = new RoomLink({ ...options }, {
-      onMessage: (message) => this.#receive(message),
-      onLost: (error) => {
-        this.#setState(error?.fatal ? 'failed' : 'reconnecting');
-        if (error) this.#emit('error', error);
+    this.#link = new RoomLink(
+      { ...options },
+      {
+        onMessage: (message) => this.#receive(message),
+        onLost: (error) => {
+          this.#setState(error?.fatal ? 'failed' : 'reconnecting');
+          if (error) this.#emit('error', error);
+        },
       },
-    });
+    );
     // The player is the first to notice that a node is gone.
     options.player?.addEventListener('state', () => this.#link.check(), { signal: this.#closed.signal });
     // Deferred, so that listeners can be added first.

@@ -84,13 +84,15 @@ export class Route {
    */
   async successor(tried) {
     const others = this.otherServers();
-    if (others.length === 0 || await readiness(this.#server) !== 'draining') return null;
+    if (others.length === 0 || (await readiness(this.#server)) !== 'draining') return null;
     if (others.every((server) => tried.has(server))) tried.clear();
-    const candidates = others.filter((server) => !tried.has(server)).map(async (server, index) => {
-      await pause(index * STAGGER_MS);
-      if (await readiness(server) !== 'ok') throw new Error('not ready');
-      return server;
-    });
+    const candidates = others
+      .filter((server) => !tried.has(server))
+      .map(async (server, index) => {
+        await pause(index * STAGGER_MS);
+        if ((await readiness(server)) !== 'ok') throw new Error('not ready');
+        return server;
+      });
     return Promise.any(candidates).catch(() => null);
   }
 
@@ -152,7 +154,9 @@ export class Route {
    */
   findServer(unwanted = null) {
     if (unwanted) unwanted.refusedAt = performance.now();
-    this.#search ??= this.#findWithRetry(unwanted).finally(() => { this.#search = null; });
+    this.#search ??= this.#findWithRetry(unwanted).finally(() => {
+      this.#search = null;
+    });
     return this.#search;
   }
 
@@ -182,7 +186,7 @@ export class Route {
    */
   async #probeAll(timeoutMs, unwanted) {
     const current = this.#server;
-    if (current !== unwanted && await lives(current, timeoutMs)) return current;
+    if (current !== unwanted && (await lives(current, timeoutMs))) return current;
     const now = performance.now();
     /** @param {Server} server */
     const recent = ({ failedAt }) => Number(now - failedAt < AVOID_MS);
@@ -195,10 +199,12 @@ export class Route {
     const finished = new AbortController();
     const candidates = [...all, current].map(async (server, index) => {
       await pause(index * STAGGER_MS + full(server) * PROBE_MS, finished.signal);
-      if (finished.signal.aborted || !await lives(server, timeoutMs)) throw new Error('no answer');
+      if (finished.signal.aborted || !(await lives(server, timeoutMs))) throw new Error('no answer');
       return server;
     });
-    return Promise.any(candidates).catch(() => null).finally(() => finished.abort());
+    return Promise.any(candidates)
+      .catch(() => null)
+      .finally(() => finished.abort());
   }
 
   /** @param {Server} server */

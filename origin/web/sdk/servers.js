@@ -48,8 +48,10 @@ function newServer(url, name) {
  * @param {T[]} list
  */
 function shuffled(list) {
-  return list.map((item) => ({ item, key: Math.random() }))
-    .sort((a, b) => a.key - b.key).map(({ item }) => item);
+  return list
+    .map((item) => ({ item, key: Math.random() }))
+    .sort((a, b) => a.key - b.key)
+    .map(({ item }) => item);
 }
 
 /** The known nodes, in order of preference. */
@@ -102,7 +104,9 @@ export class Servers {
  * @param {number} timeoutMs
  */
 export function lives(server, timeoutMs) {
-  server.probe ??= probe(server, timeoutMs).finally(() => { server.probe = null; });
+  server.probe ??= probe(server, timeoutMs).finally(() => {
+    server.probe = null;
+  });
   return server.probe;
 }
 
@@ -113,7 +117,10 @@ export function lives(server, timeoutMs) {
 async function probe(server, timeoutMs) {
   try {
     await fetch(`${server.url}/healthz`, {
-      mode: 'no-cors', cache: 'no-store', credentials: 'omit', signal: AbortSignal.timeout(timeoutMs),
+      mode: 'no-cors',
+      cache: 'no-store',
+      credentials: 'omit',
+      signal: AbortSignal.timeout(timeoutMs),
     });
     server.failedAt = -Infinity;
     return true;

@@ -23,8 +23,11 @@ function linksOf(link, relation) {
   return (link ?? '').split(/,(?=\s*<)/).flatMap((one) => {
     const [, url, rest] = one.match(/^\s*<([^>]+)>(.*)$/s) ?? [];
     /** @param {string} name */
-    const value = (name) => rest.match(new RegExp(`;\\s*${name}\\s*=\\s*(?:"([^"]*)"|([^;\\s]*))`, 'i'))
-      ?.slice(1).find((part) => part !== undefined);
+    const value = (name) =>
+      rest
+        .match(new RegExp(`;\\s*${name}\\s*=\\s*(?:"([^"]*)"|([^;\\s]*))`, 'i'))
+        ?.slice(1)
+        .find((part) => part !== undefined);
     return url && value('rel') === relation ? [{ url, value }] : [];
   });
 }
@@ -67,7 +70,9 @@ export class Session {
   constructor(pc) {
     this.#pc = pc;
     if (iceServers.length > 0) pc.setConfiguration({ ...pc.getConfiguration(), iceServers });
-    pc.addEventListener('connectionstatechange', () => { this.reached ||= pc.connectionState === 'connected'; });
+    pc.addEventListener('connectionstatechange', () => {
+      this.reached ||= pc.connectionState === 'connected';
+    });
     pc.addEventListener('icecandidate', ({ candidate }) => {
       if (this.#ended) return;
       this.#candidates.push(candidate);
@@ -127,8 +132,10 @@ export class Session {
     // A proxy may serve the node under a path prefix.
     const prefix = endpoint.slice(0, endpoint.search(/\/wh[ie]p\//));
     /** @param {string} path */
-    const resolveUrl = (path) => withQuery(path.startsWith('/') ? prefix + path : new URL(path, endpoint).href,
-      { token: new URL(endpoint).searchParams.get('token') });
+    const resolveUrl = (path) =>
+      withQuery(path.startsWith('/') ? prefix + path : new URL(path, endpoint).href, {
+        token: new URL(endpoint).searchParams.get('token'),
+      });
     this.#location = resolveUrl(location);
     this.#etag = response.headers.get('etag');
     const [layers] = linksOf(response.headers.get('link'), LAYERS);
@@ -222,7 +229,9 @@ export function lost(pc, connectMs = CONNECT_TIMEOUT_MS) {
     pc.addEventListener('connectionstatechange', checkState);
     // The node's DTLS close affects only the transport; the connection state follows seconds later.
     const transport = pc.getTransceivers()[0]?.sender.transport;
-    const checkTransport = () => { if (transport?.state === 'closed') resolve('closed'); };
+    const checkTransport = () => {
+      if (transport?.state === 'closed') resolve('closed');
+    };
     transport?.addEventListener('statechange', checkTransport);
     checkTransport();
     checkState();

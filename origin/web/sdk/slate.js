@@ -20,7 +20,9 @@ export class Slate {
     const element = /\.(mp4|webm|m3u8)([?#]|$)/.test(url)
       ? Object.assign(document.createElement('video'), { autoplay: true, loop: true, muted: true, playsInline: true })
       : Object.assign(document.createElement('img'), { alt: '' });
-    element.addEventListener('error', () => { element.hidden = true; });
+    element.addEventListener('error', () => {
+      element.hidden = true;
+    });
     element.src = url;
     this.#shown = element;
     cover(this.#video, element);

@@ -15,8 +15,8 @@ export function parseSource(src, page = window.location.href) {
   } catch {
     throw new PlayerError('bad-address', `“${src}” is not a URL`);
   }
-  const [, prefix = '', stream = url.pathname.slice(1).replace(/\/$/, '')] = (
-    /^(.*?)\/hls\/(.+)\/index\.m3u8$/.exec(url.pathname) ?? []);
+  const [, prefix = '', stream = url.pathname.slice(1).replace(/\/$/, '')] =
+    /^(.*?)\/hls\/(.+)\/index\.m3u8$/.exec(url.pathname) ?? [];
   if (!src || !url.protocol.startsWith('http') || !validName(stream)) {
     throw new PlayerError('bad-address', `expected https://HOST/STREAM, not “${src}”`);
   }

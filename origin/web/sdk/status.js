@@ -93,7 +93,8 @@ export class StreamStatus {
     let listedAt = -Infinity;
     signal.addEventListener('abort', () => {
       const last = this.offsetMs === null ? null : report();
-      if (last) navigator.sendBeacon(withQuery(`${route.server.url}/cmcd/${stream}`, { token: this.#options.token }), last);
+      if (last)
+        navigator.sendBeacon(withQuery(`${route.server.url}/cmcd/${stream}`, { token: this.#options.token }), last);
     });
     this.poll = async () => {
       const { url } = route.server;

@@ -118,7 +118,11 @@ export class Track {
     }
     try {
       // This starts the rendition, if it is transcoded.
-      const { segments } = await this.#owner.downloads.playlist(rendition, { ...this.#position, part: 0 }, this.#signal);
+      const { segments } = await this.#owner.downloads.playlist(
+        rendition,
+        { ...this.#position, part: 0 },
+        this.#signal,
+      );
       await this.#init(rendition, segments[segments.length - 1].init);
       if (this.#switch !== wanted) return;
       const first = { seq: this.#position.seq + 1, part: 0 };
@@ -161,8 +165,9 @@ export class Track {
     for (;;) {
       const { segments, next, segmentMs } = this.#playlist;
       const { seq } = this.#position;
-      const following = segments.find((one) => (
-        one.seq >= seq && (canStartAt(one) || (one.seq === seq && this.#isContiguous && !one.isGap))));
+      const following = segments.find(
+        (one) => one.seq >= seq && (canStartAt(one) || (one.seq === seq && this.#isContiguous && !one.isGap)),
+      );
       const start = segmentAt(this.#playlist, this.#owner.startTime(this.#playlist));
       const jumps = seq < 0 || (following && start && start.wall - following.wall > BEHIND_SEGMENTS_MAX * segmentMs);
       const segment = jumps ? start : following;
@@ -243,7 +248,8 @@ export class Track {
     const answered = new AbortController();
     const check = async () => {
       await pause(OVERDUE_MS + this.roundTripMs, answered.signal);
-      if (!answered.signal.aborted) await this.#owner.downloads.playlist(this.rendition, this.#position, answered.signal);
+      if (!answered.signal.aborted)
+        await this.#owner.downloads.playlist(this.rendition, this.#position, answered.signal);
       return request;
     };
     return Promise.race([request, check()]).finally(() => answered.abort());
@@ -259,7 +265,9 @@ export class Track {
     const [{ rendition }, began] = [this, performance.now()];
     this.#starts = [...this.#starts.slice(-1), { seq, shownAt }];
     // A lasting failure also hits the next part.
-    const playlist = await this.#owner.downloads.playlist(rendition, { seq: seq - 1, part: 1 }, this.#signal).catch(() => null);
+    const playlist = await this.#owner.downloads
+      .playlist(rendition, { seq: seq - 1, part: 1 }, this.#signal)
+      .catch(() => null);
     if (!playlist) return;
     this.#roundTrips = [...this.#roundTrips.slice(-2), performance.now() - began];
     if (rendition === this.rendition && playlist.edge > this.#playlist.edge) this.#playlist = playlist;
@@ -283,7 +291,7 @@ export class Track {
    */
   async #init(rendition, name) {
     const path = rendition.folder + name;
-    const init = this.#inits.get(path) ?? await this.#owner.downloads.media(rendition, name, this.#signal);
+    const init = this.#inits.get(path) ?? (await this.#owner.downloads.media(rendition, name, this.#signal));
     if (this.#inits.size > INITS_MAX) this.#inits.clear();
     this.#inits.set(path, init);
     return init;
@@ -295,8 +303,9 @@ export class Track {
    */
   #request(rendition, name) {
     const path = rendition.folder + name;
-    const request = this.#requests.get(path)
-      ?? this.#owner.downloads.media(rendition, name, firstOf([this.#signal, this.#cancel.signal]));
+    const request =
+      this.#requests.get(path) ??
+      this.#owner.downloads.media(rendition, name, firstOf([this.#signal, this.#cancel.signal]));
     // Its error counts only once its turn has come.
     request.catch(() => {});
     this.#requests.set(path, request);
@@ -306,7 +315,10 @@ export class Track {
   /** Drops the requests for media before the position. */
   #forgetRequests() {
     for (const path of this.#requests.keys()) {
-      const [seq, part] = path.slice(path.lastIndexOf('/') + 1).split('.').map(Number);
+      const [seq, part] = path
+        .slice(path.lastIndexOf('/') + 1)
+        .split('.')
+        .map(Number);
       if (isBefore({ seq, part: part || 0 }, this.#position)) this.#requests.delete(path);
     }
   }

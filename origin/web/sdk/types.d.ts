@@ -77,8 +77,17 @@ export interface PlayerOptions {
 }
 
 export type PlayerState =
-  | 'idle' | 'connecting' | 'waiting' | 'playing' | 'paused' | 'buffering' | 'away' | 'reconnecting' | 'ended'
-  | 'locked' | 'failed';
+  | 'idle'
+  | 'connecting'
+  | 'waiting'
+  | 'playing'
+  | 'paused'
+  | 'buffering'
+  | 'away'
+  | 'reconnecting'
+  | 'ended'
+  | 'locked'
+  | 'failed';
 
 /** A layer or rendition of the video. */
 export interface Quality {

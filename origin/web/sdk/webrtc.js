@@ -72,7 +72,9 @@ class Connection {
   async waitForMedia(signal) {
     const offscreen = document.createElement('video');
     Object.assign(offscreen, { muted: true, autoplay: true, srcObject: this.media });
-    offscreen.play().catch(() => { /* Frames are decoded anyway. */ });
+    offscreen.play().catch(() => {
+      /* Frames are decoded anyway. */
+    });
     await nextEvent(offscreen, ['loadeddata'], firstOf([signal, AbortSignal.timeout(FIRST_FRAME_MS)]));
     offscreen.srcObject = null;
     signal.throwIfAborted();
@@ -137,9 +139,16 @@ export class WebRtcEngine {
    * @param {boolean} wait whether the node should wait for the stream to start
    */
   async #open(connection, server, signal, wait = false) {
-    const { stream, options: { token, targetLatency = null } } = this.#context;
+    const {
+      stream,
+      options: { token, targetLatency = null },
+    } = this.#context;
     const query = { token, wait: wait ? String(WAIT_SECONDS) : null, target_latency_ms: targetLatency?.toFixed() };
-    await connection.session.open(withQuery(`${server.url}/whep/${stream}`, query), signal, wait ? WAIT_SECONDS * 1000 : 0);
+    await connection.session.open(
+      withQuery(`${server.url}/whep/${stream}`, query),
+      signal,
+      wait ? WAIT_SECONDS * 1000 : 0,
+    );
     if (this.#jitterBufferMs !== null) connection.setJitterBuffer(this.#jitterBufferMs);
   }
 
@@ -159,12 +168,16 @@ export class WebRtcEngine {
     const finished = new AbortController();
     const until = firstOf([signal, route.leaving, finished.signal]);
     this.#watchDrain(until);
-    const reason = await Promise.race([lost(connection.pc, hasFallback ? FALLBACK_AFTER_MS : undefined), aborted(until)]);
+    const reason = await Promise.race([
+      lost(connection.pc, hasFallback ? FALLBACK_AFTER_MS : undefined),
+      aborted(until),
+    ]);
     finished.abort();
     if (!reason) return;
     if (!connection.session.reached) throw new PlayerError('media-unreachable', `the connection is ${reason}`);
     this.#context.hold.take();
-    if (reason === 'closed' && await connection.session.fetchEndReason() === 'session-kicked') throw new PlayerError('kicked');
+    if (reason === 'closed' && (await connection.session.fetchEndReason()) === 'session-kicked')
+      throw new PlayerError('kicked');
   }
 
   /**
@@ -202,7 +215,8 @@ export class WebRtcEngine {
   /** @param {VideoFrameCallbackMetadata | null} frame */
   captureTime(frame) {
     if (frame && frame.presentationTime < this.#attachedAt) return undefined;
-    const timestamp = frame?.rtpTimestamp ?? this.#connection.video.receiver.getSynchronizationSources()[0]?.rtpTimestamp;
+    const timestamp =
+      frame?.rtpTimestamp ?? this.#connection.video.receiver.getSynchronizationSources()[0]?.rtpTimestamp;
     if (timestamp === undefined) return null;
     const now = Math.round(this.#context.status.time());
     const ageMs = ((now * TICKS_PER_MS - timestamp) | 0) / TICKS_PER_MS;
@@ -214,7 +228,8 @@ export class WebRtcEngine {
     const { status, hasFallback } = this.#context;
     const { video, stats } = this.#connection;
     this.#steer(latencyMs);
-    if (hasFallback && (status.targetMs ?? 0) > JITTER_BUFFER_MAX_MS) throw new PlayerError('unsupported', 'the target latency is too high for WebRTC');
+    if (hasFallback && (status.targetMs ?? 0) > JITTER_BUFFER_MAX_MS)
+      throw new PlayerError('unsupported', 'the target latency is too high for WebRTC');
     if (hasFallback && status.hasVideo && video.currentDirection === 'inactive') {
       throw new PlayerError('unsupported', 'WebRTC cannot carry the video to this browser');
     }
@@ -227,7 +242,8 @@ export class WebRtcEngine {
     if (targetMs === null && this.#jitterBufferMs === null) return;
     const errorMs = (targetMs ?? 0) - (latencyMs ?? targetMs ?? 0);
     if (this.#jitterBufferMs !== null && Math.abs(errorMs) < TOLERANCE_MS) return;
-    const wanted = this.#jitterBufferMs === null ? (targetMs ?? 0) - TRANSIT_MS : this.#jitterBufferMs + errorMs * CORRECTION;
+    const wanted =
+      this.#jitterBufferMs === null ? (targetMs ?? 0) - TRANSIT_MS : this.#jitterBufferMs + errorMs * CORRECTION;
     this.#jitterBufferMs = Math.max(0, Math.min(wanted, targetMs === null ? 0 : JITTER_BUFFER_MAX_MS));
     this.#connection.setJitterBuffer(this.#jitterBufferMs);
   }
@@ -237,7 +253,9 @@ export class WebRtcEngine {
     const url = this.#connection.session.layers;
     /** @type {Record<string, Quality[]>} */
     const byLine = url ? await (await request(url)).json() : {};
-    return Object.values(byLine).flat().filter(({ bitrate }) => bitrate);
+    return Object.values(byLine)
+      .flat()
+      .filter(({ bitrate }) => bitrate);
   }
 
   async chooseQuality() {
@@ -246,9 +264,12 @@ export class WebRtcEngine {
       try {
         const wanted = this.#context.maxHeight();
         // The node refuses a limit that no layer meets.
-        const maxHeight = wanted < Infinity ? Math.max(wanted, bestWithin(await this.qualities(), wanted)?.height ?? 0) : undefined;
+        const maxHeight =
+          wanted < Infinity ? Math.max(wanted, bestWithin(await this.qualities(), wanted)?.height ?? 0) : undefined;
         await request(session.layers, {
-          method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify({ maxHeight }),
+          method: 'POST',
+          headers: { 'content-type': 'application/json' },
+          body: JSON.stringify({ maxHeight }),
         });
         if (!maxHeight || maxHeight === wanted) return;
       } catch (error) {

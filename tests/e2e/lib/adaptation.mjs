@@ -9,8 +9,11 @@ import { report, until } from './wait.mjs';
 /** Waits until a page's WHEP player shows this width. Returns the milliseconds that it took. */
 export async function width(page, wanted, timeoutMs = 90_000) {
   const began = Date.now();
-  await until(`the video is ${wanted} pixels wide`, () => (
-    page.evaluate((pixels) => window.playerOf('whep').video.videoWidth === pixels, wanted)), timeoutMs);
+  await until(
+    `the video is ${wanted} pixels wide`,
+    () => page.evaluate((pixels) => window.playerOf('whep').video.videoWidth === pixels, wanted),
+    timeoutMs,
+  );
   return Date.now() - began;
 }
 
@@ -27,11 +30,12 @@ async function watchFreezes(page) {
     };
     video.requestVideoFrameCallback(presented);
   });
-  return () => page.evaluate(() => {
-    const longest = Math.round(window.longestFreeze);
-    window.longestFreeze = 0;
-    return longest;
-  });
+  return () =>
+    page.evaluate(() => {
+      const longest = Math.round(window.longestFreeze);
+      window.longestFreeze = 0;
+      return longest;
+    });
 }
 
 const narrow = ({ ports: { webrtc } }, kbps) => narrowDown(webrtc, webrtc + WEBRTC_PORTS - 1, kbps);

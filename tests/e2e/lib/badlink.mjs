@@ -39,17 +39,21 @@ export async function badLink(target, { lossPercent, jitterMs, seed = 7 }) {
   let closed = false;
   const later = (send) => {
     passed += 1;
-    setTimeout(() => { if (!closed) send(); }, next() * jitterMs);
+    setTimeout(() => {
+      if (!closed) send();
+    }, next() * jitterMs);
   };
   front.on('message', (data, from) => {
     client = from.port;
     later(() => back.send(data, target, '127.0.0.1'));
   });
   back.on('message', (data) => later(() => front.send(data, client, '127.0.0.1')));
-  nft(`add table ip ${TABLE}`,
+  nft(
+    `add table ip ${TABLE}`,
     `add chain ip ${TABLE} in { type filter hook input priority 0; }`,
     `add rule ip ${TABLE} in udp dport ${port} numgen random mod 100 < ${lossPercent} counter drop`,
-    `add rule ip ${TABLE} in udp sport ${port} numgen random mod 100 < ${lossPercent} counter drop`);
+    `add rule ip ${TABLE} in udp sport ${port} numgen random mod 100 < ${lossPercent} counter drop`,
+  );
   return {
     port,
     /** Datagrams dropped and passed so far. */
@@ -71,18 +75,25 @@ export async function badLink(target, { lossPercent, jitterMs, seed = 7 }) {
 export function narrowDown(first, last, kbps, queueMs = 300) {
   const tc = (...lines) => execFileSync('tc', ['-batch', '-'], { input: `${lines.join('\n')}\n` });
   const ports = Array.from({ length: last - first + 1 }, (_, i) => first + i);
-  tc('qdisc add dev lo root handle 1: htb',
+  tc(
+    'qdisc add dev lo root handle 1: htb',
     'class add dev lo parent 1: classid 1:1 htb rate 10gbit quantum 60000',
     `qdisc add dev lo parent 1:1 tbf rate ${kbps}kbit burst 3000 latency ${queueMs}ms`,
-    ...ports.map((port) => (
-      `filter add dev lo parent 1: protocol ip u32 match ip protocol 17 0xff match ip sport ${port} 0xffff flowid 1:1`)));
+    ...ports.map(
+      (port) =>
+        `filter add dev lo parent 1: protocol ip u32 match ip protocol 17 0xff match ip sport ${port} 0xffff flowid 1:1`,
+    ),
+  );
   return { restore: () => tc('qdisc del dev lo root') };
 }
 
 /** Drops the packets that the nftables expression `match` selects, until `restore` is called. */
 export function deadLink(match = 'meta l4proto udp') {
   const table = `inet ${TABLE}_dead`;
-  nft(`add table ${table}`, `add chain ${table} in { type filter hook input priority 0; }`,
-    `add rule ${table} in ${match} drop`);
+  nft(
+    `add table ${table}`,
+    `add chain ${table} in { type filter hook input priority 0; }`,
+    `add rule ${table} in ${match} drop`,
+  );
   return { restore: () => nft(`delete table ${table}`) };
 }

@@ -16,12 +16,20 @@ const DISABLED_FEATURES = ['WebRtcHideLocalIpsWithMdns', 'WebUIOmniboxPopup', 'W
 const AUDIBLE = 0.01;
 
 const FLAGS = [
-  '--no-sandbox', '--disable-gpu', '--no-first-run',
-  '--disable-background-networking', '--disable-component-update', '--disable-sync',
-  '--disable-dev-shm-usage', '--autoplay-policy=no-user-gesture-required',
-  '--use-fake-ui-for-media-stream', '--use-fake-device-for-media-stream',
-  `--disable-features=${DISABLED_FEATURES}`, '--allow-loopback-in-peer-connection',
-  '--disable-background-timer-throttling', '--disable-renderer-backgrounding',
+  '--no-sandbox',
+  '--disable-gpu',
+  '--no-first-run',
+  '--disable-background-networking',
+  '--disable-component-update',
+  '--disable-sync',
+  '--disable-dev-shm-usage',
+  '--autoplay-policy=no-user-gesture-required',
+  '--use-fake-ui-for-media-stream',
+  '--use-fake-device-for-media-stream',
+  `--disable-features=${DISABLED_FEATURES}`,
+  '--allow-loopback-in-peer-connection',
+  '--disable-background-timer-throttling',
+  '--disable-renderer-backgrounding',
   '--disable-backgrounding-occluded-windows',
 ];
 
@@ -70,10 +78,22 @@ export function read(page, which) {
       const { phase, message, stats, reconnects } = window.headwater.publisher;
       return { phase, message, stats, reconnects };
     }
-    const { player: { state, message, error, stats }, video } = window.playerOf(name);
-    return { phase: state, message, code: error?.code, reason: error?.reason, stats, startupMs: stats.startupMs,
-      reconnects: stats.reconnects, stalls: stats.stalls, time: video.currentTime,
-      presented: video.getVideoPlaybackQuality().totalVideoFrames };
+    const {
+      player: { state, message, error, stats },
+      video,
+    } = window.playerOf(name);
+    return {
+      phase: state,
+      message,
+      code: error?.code,
+      reason: error?.reason,
+      stats,
+      startupMs: stats.startupMs,
+      reconnects: stats.reconnects,
+      stalls: stats.stalls,
+      time: video.currentTime,
+      presented: video.getVideoPlaybackQuality().totalVideoFrames,
+    };
   }, which);
 }
 
@@ -82,57 +102,74 @@ export function read(page, which) {
  * the start, and players keep that delay as latency.
  */
 function waitForFirstFrame(page, which, timeoutMs) {
-  return page.evaluate(([name, limitMs]) => new Promise((resolve) => {
-    const { video } = window.playerOf(name);
-    if (video.readyState >= HTMLMediaElement.HAVE_CURRENT_DATA) resolve();
-    video.addEventListener('loadeddata', resolve, { once: true });
-    setTimeout(resolve, limitMs);
-  }), [which, timeoutMs]);
+  return page.evaluate(
+    ([name, limitMs]) =>
+      new Promise((resolve) => {
+        const { video } = window.playerOf(name);
+        if (video.readyState >= HTMLMediaElement.HAVE_CURRENT_DATA) resolve();
+        video.addEventListener('loadeddata', resolve, { once: true });
+        setTimeout(resolve, limitMs);
+      }),
+    [which, timeoutMs],
+  );
 }
 
 /** Waits until a player has presented `frames` more frames. */
 export async function waitForFrames(page, which, { frames = 30, timeoutMs = 30_000 } = {}) {
   let first = null;
   await waitForFirstFrame(page, which, timeoutMs);
-  return until(`${which} presents ${frames} frames`, async () => {
-    const now = await read(page, which);
-    if (now.phase !== 'playing') throw new Error(`${now.phase}: ${now.message} ${now.reason ?? ''}`);
-    // The counter resets when the player restarts.
-    first = Math.min(first ?? now.presented, now.presented);
-    return now.presented - first >= frames && now.stats.codec && now;
-  }, timeoutMs);
+  return until(
+    `${which} presents ${frames} frames`,
+    async () => {
+      const now = await read(page, which);
+      if (now.phase !== 'playing') throw new Error(`${now.phase}: ${now.message} ${now.reason ?? ''}`);
+      // The counter resets when the player restarts.
+      first = Math.min(first ?? now.presented, now.presented);
+      return now.presented - first >= frames && now.stats.codec && now;
+    },
+    timeoutMs,
+  );
 }
 
 /** Waits until the publisher's page is live and has sent some frames. */
 export function waitUntilLive(page, timeoutMs = 20_000) {
-  return until('the page is live', async () => {
-    const now = await read(page, 'publisher');
-    if (now.phase !== 'live') throw new Error(`${now.phase}: ${now.message}`);
-    return now.stats.framesSent > 10 && now;
-  }, timeoutMs);
+  return until(
+    'the page is live',
+    async () => {
+      const now = await read(page, 'publisher');
+      if (now.phase !== 'live') throw new Error(`${now.phase}: ${now.message}`);
+      return now.stats.framesSent > 10 && now;
+    },
+    timeoutMs,
+  );
 }
 
 /** Whether a player's audio exceeds `AUDIBLE` within one second. */
 function isAudible(page, which) {
-  return page.evaluate(async ([name, threshold]) => {
-    const { video } = window.playerOf(name);
-    video.muted = false;
-    const context = new AudioContext();
-    await context.resume();
-    const stream = video.srcObject ?? video.captureStream();
-    const analyser = new AnalyserNode(context, { fftSize: 2048 });
-    context.createMediaStreamSource(new MediaStream(stream.getAudioTracks())).connect(analyser);
-    const samples = new Float32Array(analyser.fftSize);
-    let audible = false;
-    const end = performance.now() + 1000;
-    while (!audible && performance.now() < end) {
-      analyser.getFloatTimeDomainData(samples);
-      audible = samples.some((sample) => Math.abs(sample) > threshold);
-      await new Promise((resolve) => { setTimeout(resolve, 20); });
-    }
-    await context.close();
-    return audible;
-  }, [which, AUDIBLE]);
+  return page.evaluate(
+    async ([name, threshold]) => {
+      const { video } = window.playerOf(name);
+      video.muted = false;
+      const context = new AudioContext();
+      await context.resume();
+      const stream = video.srcObject ?? video.captureStream();
+      const analyser = new AnalyserNode(context, { fftSize: 2048 });
+      context.createMediaStreamSource(new MediaStream(stream.getAudioTracks())).connect(analyser);
+      const samples = new Float32Array(analyser.fftSize);
+      let audible = false;
+      const end = performance.now() + 1000;
+      while (!audible && performance.now() < end) {
+        analyser.getFloatTimeDomainData(samples);
+        audible = samples.some((sample) => Math.abs(sample) > threshold);
+        await new Promise((resolve) => {
+          setTimeout(resolve, 20);
+        });
+      }
+      await context.close();
+      return audible;
+    },
+    [which, AUDIBLE],
+  );
 }
 
 /** Waits until a player outputs audio. */
@@ -147,12 +184,16 @@ export function waitForAudio(page, which) {
 export async function sampleLatency(page, which, milliseconds, minCount) {
   const from = Date.now();
   await sleep(milliseconds);
-  return until(`${which} reads the clock code in ${minCount} frames`, async () => {
-    const log = await page.evaluate((name) => window.playerOf(name).burntInClock.log, which);
-    const found = log.filter(([at]) => at >= from).map(([, delay]) => delay);
-    if (found.length < minCount) throw new Error(`${found.length} so far`);
-    return found;
-  }, 60_000);
+  return until(
+    `${which} reads the clock code in ${minCount} frames`,
+    async () => {
+      const log = await page.evaluate((name) => window.playerOf(name).burntInClock.log, which);
+      const found = log.filter(([at]) => at >= from).map(([, delay]) => delay);
+      if (found.length < minCount) throw new Error(`${found.length} so far`);
+      return found;
+    },
+    60_000,
+  );
 }
 
 /** The reconnect counts of both players. */

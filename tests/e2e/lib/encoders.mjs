@@ -7,15 +7,42 @@ import { STATIC_FFMPEG } from './tools.mjs';
 const FFMPEG = 'ffmpeg';
 
 const source = ({ size = '640x360', rate = 30 } = {}) => [
-  '-hide_banner', '-nostdin', '-loglevel', 'warning',
-  '-re', '-f', 'lavfi', '-i', `testsrc2=size=${size}:rate=${rate}`,
-  '-re', '-f', 'lavfi', '-i', 'sine=frequency=440:beep_factor=2:sample_rate=48000',
+  '-hide_banner',
+  '-nostdin',
+  '-loglevel',
+  'warning',
+  '-re',
+  '-f',
+  'lavfi',
+  '-i',
+  `testsrc2=size=${size}:rate=${rate}`,
+  '-re',
+  '-f',
+  'lavfi',
+  '-i',
+  'sine=frequency=440:beep_factor=2:sample_rate=48000',
 ];
 /** `gop` is in frames; with `clock` the frames carry the clock code of `clockcode.js`. */
 const video = ({ size = '640x360', rate = 30, gop = rate * 2, clock = false } = {}) => [
   ...(clock ? ['-vf', clockFilter(size, Date.now())] : []),
-  '-c:v', 'libx264', '-preset', 'ultrafast', '-tune', 'zerolatency', '-profile:v', 'baseline',
-  '-pix_fmt', 'yuv420p', '-b:v', '1M', '-g', String(gop), '-sc_threshold', '0', '-bf', '0',
+  '-c:v',
+  'libx264',
+  '-preset',
+  'ultrafast',
+  '-tune',
+  'zerolatency',
+  '-profile:v',
+  'baseline',
+  '-pix_fmt',
+  'yuv420p',
+  '-b:v',
+  '1M',
+  '-g',
+  String(gop),
+  '-sc_threshold',
+  '0',
+  '-bf',
+  '0',
 ];
 const aac = ['-c:a', 'aac', '-b:a', '96k', '-ar', '48000', '-ac', '2'];
 const opus = ['-c:a', 'libopus', '-b:a', '64k', '-ar', '48000', '-ac', '2'];
@@ -45,23 +72,45 @@ function clockFilter(size, startMs) {
 
 /** `host` is the node's address. */
 export function publishSrt(name, node, stream, { host = '127.0.0.1', ...options } = {}) {
-  const query = new URLSearchParams({ mode: 'caller', streamid: `publish:${stream}`,
+  const query = new URLSearchParams({
+    mode: 'caller',
+    streamid: `publish:${stream}`,
     // ffmpeg takes microseconds.
     ...(options.latencyMs ? { latency: String(options.latencyMs * 1000) } : {}),
-    ...(options.passphrase ? { passphrase: options.passphrase, pbkeylen: '32' } : {}) });
-  return new Program(name, FFMPEG, [...source(options), ...video(options), ...aac,
-    '-f', 'mpegts', `srt://${host}:${node.ports.srt}?${decodeURIComponent(query)}`]);
+    ...(options.passphrase ? { passphrase: options.passphrase, pbkeylen: '32' } : {}),
+  });
+  return new Program(name, FFMPEG, [
+    ...source(options),
+    ...video(options),
+    ...aac,
+    '-f',
+    'mpegts',
+    `srt://${host}:${node.ports.srt}?${decodeURIComponent(query)}`,
+  ]);
 }
 
 /** An RTMP stream name has two parts: application and key. `more` holds further ffmpeg options, such as `-an`. */
 export function publishRtmp(name, node, stream, { host = '127.0.0.1', more = [], ...options } = {}) {
-  return new Program(name, FFMPEG, [...source(options), ...video(options), ...aac, ...more,
-    '-f', 'flv', `rtmp://${host}:${node.ports.rtmp}/${stream}`]);
+  return new Program(name, FFMPEG, [
+    ...source(options),
+    ...video(options),
+    ...aac,
+    ...more,
+    '-f',
+    'flv',
+    `rtmp://${host}:${node.ports.rtmp}/${stream}`,
+  ]);
 }
 
 export function publishWhip(name, node, stream, options = {}) {
-  return new Program(name, STATIC_FFMPEG, [...source(options), ...video(options), ...opus,
-    '-f', 'whip', `${node.url}/whip/${stream}`]);
+  return new Program(name, STATIC_FFMPEG, [
+    ...source(options),
+    ...video(options),
+    ...opus,
+    '-f',
+    'whip',
+    `${node.url}/whip/${stream}`,
+  ]);
 }
 
 /** Publishes with the encoder options `codec`, by SRT if the stream's name begins with `srt/`, and else by RTMP. */
@@ -69,5 +118,12 @@ export function publishAs(name, node, stream, codec, options = {}) {
   const target = stream.startsWith('srt/')
     ? ['-f', 'mpegts', `srt://127.0.0.1:${node.ports.srt}?mode=caller&streamid=publish:${stream}`]
     : ['-f', 'flv', `rtmp://127.0.0.1:${node.ports.rtmp}/${stream}`];
-  return new Program(name, STATIC_FFMPEG, [...source(options), '-pix_fmt', 'yuv420p', ...codec.split(' '), ...aac, ...target]);
+  return new Program(name, STATIC_FFMPEG, [
+    ...source(options),
+    '-pix_fmt',
+    'yuv420p',
+    ...codec.split(' '),
+    ...aac,
+    ...target,
+  ]);
 }

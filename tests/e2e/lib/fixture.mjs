@@ -30,24 +30,41 @@ export function useFixture(name, options) {
 
 /** Publishes the test pattern from a new page; resolves once it is live. */
 export async function publishPattern(fixture, stream, query = {}, more = {}) {
-  const settings = new URLSearchParams({ source: 'pattern', autostart: '1', clock: '1', codec: 'H264',
-    width: '640', height: '360', fps: '30', bitrate: '1000000', ...query });
+  const settings = new URLSearchParams({
+    source: 'pattern',
+    autostart: '1',
+    clock: '1',
+    codec: 'H264',
+    width: '640',
+    height: '360',
+    fps: '30',
+    bitrate: '1000000',
+    ...query,
+  });
   const page = await fixture.open(`${stream}-publish`, `/publish/${stream}?${settings}`, more);
   await waitUntilLive(page);
   return page;
 }
 
 /** Plays a stream on the player page and checks that the chosen players output video and audio. */
-export async function playAll(fixture, stream, { whep = true, hls = true, audio = true,
-  size = [640, 360], query = {} } = {}) {
-  const settings = new URLSearchParams({ ...(whep && hls ? { compare: '1' } : { protocol: whep ? 'webrtc' : 'http' }),
-    log: '1', ...query });
+export async function playAll(
+  fixture,
+  stream,
+  { whep = true, hls = true, audio = true, size = [640, 360], query = {} } = {},
+) {
+  const settings = new URLSearchParams({
+    ...(whep && hls ? { compare: '1' } : { protocol: whep ? 'webrtc' : 'http' }),
+    log: '1',
+    ...query,
+  });
   const page = await fixture.open(`${stream}-play`, `/play/${stream}?${settings}`);
-  await Promise.all([whep && 'whep', hls && 'hls'].filter(Boolean).map(async (which) => {
-    const { stats } = await waitForFrames(page, which, { frames: 60 });
-    if (size) assert.deepEqual([stats.width, stats.height], size, `${which} plays at full size`);
-    if (audio) await waitForAudio(page, which);
-  }));
+  await Promise.all(
+    [whep && 'whep', hls && 'hls'].filter(Boolean).map(async (which) => {
+      const { stats } = await waitForFrames(page, which, { frames: 60 });
+      if (size) assert.deepEqual([stats.width, stats.height], size, `${which} plays at full size`);
+      if (audio) await waitForAudio(page, which);
+    }),
+  );
   assert.deepEqual(page.failures, []);
   return page;
 }

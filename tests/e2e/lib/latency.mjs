@@ -20,8 +20,11 @@ const HLS_STARTS = STRICT ? 20 : 2;
 /** Samples a player for `observedMs`, and until there are ten samples for each second of that. */
 const watched = (page, which, observedMs) => sampleLatency(page, which, observedMs, observedMs / 100);
 
-const figuresOf = (samples) => (
-  { samples: samples.length, p50: percentile(samples, 0.5), p95: percentile(samples, 0.95) });
+const figuresOf = (samples) => ({
+  samples: samples.length,
+  p50: percentile(samples, 0.5),
+  p95: percentile(samples, 0.95),
+});
 
 /** The browser's own latency, between two peer connections in one page. */
 export async function measureFloor(fixture) {
@@ -46,17 +49,19 @@ export async function measureWhep(fixture, stream) {
 export async function measureHls(fixture, stream, players = null) {
   const [starts, frames, peerFrames] = [[], [], []];
   while (starts.length < HLS_STARTS) {
-    const peer = players && await openPlayer(fixture.browser, players, 'hls.js');
+    const peer = players && (await openPlayer(fixture.browser, players, 'hls.js'));
     const page = await fixture.open('http', `/play/${stream}?protocol=http&autoplay=0&log=1`);
     await sleep(Math.random() * SEGMENT_MS);
-    await peer?.evaluate((url) => { window.play('hls.js', url); }, `${fixture.node.url}/hls/${stream}/index.m3u8`);
+    await peer?.evaluate((url) => {
+      window.play('hls.js', url);
+    }, `${fixture.node.url}/hls/${stream}/index.m3u8`);
     await page.evaluate(() => window.playerOf('hls').element.play());
     await waitForFrames(page, 'hls');
     await watched(page, 'hls', HLS_OBSERVED_MS);
     const samples = await page.evaluate(() => window.playerOf('hls').burntInClock.log.map(([, latency]) => latency));
     const { startupMs, stalls } = await read(page, 'hls');
     frames.push(...samples);
-    peerFrames.push(...await peer?.evaluate(() => window.report().delays) ?? []);
+    peerFrames.push(...((await peer?.evaluate(() => window.report().delays)) ?? []));
     starts.push({ ...figuresOf(samples), startupMs: Math.round(startupMs), stalls });
     await page.context().close();
     await peer?.context().close();
@@ -71,5 +76,8 @@ export const allowedOverFloor = (floor, goalMs) => (STRICT ? goalMs : Math.max(2
 export function checkHls({ p95, starts }, goalMs) {
   if (!STRICT) return;
   assert.ok(p95 <= goalMs, `${p95} ms at p95 of all frames, over ${goalMs}`);
-  assert.deepEqual(starts.filter(({ stalls }) => stalls > 0), []);
+  assert.deepEqual(
+    starts.filter(({ stalls }) => stalls > 0),
+    [],
+  );
 }

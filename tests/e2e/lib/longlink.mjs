@@ -9,10 +9,18 @@ export async function udpLink(target, { delayMs, loss = 0 }, port = 0) {
   const front = dgram.createSocket('udp4');
   const backs = new Map();
   let isOpen = true;
-  const pass = (send) => { if (Math.random() >= loss) setTimeout(() => { if (isOpen) send(); }, delayMs); };
+  const pass = (send) => {
+    if (Math.random() >= loss)
+      setTimeout(() => {
+        if (isOpen) send();
+      }, delayMs);
+  };
   front.on('message', (data, from) => {
     if (!backs.has(from.port)) {
-      backs.set(from.port, dgram.createSocket('udp4').on('message', (reply) => pass(() => front.send(reply, from.port, from.address))));
+      backs.set(
+        from.port,
+        dgram.createSocket('udp4').on('message', (reply) => pass(() => front.send(reply, from.port, from.address))),
+      );
     }
     pass(() => backs.get(from.port).send(data, target, '127.0.0.1'));
   });
@@ -30,13 +38,21 @@ export async function udpLink(target, { delayMs, loss = 0 }, port = 0) {
 function delayed(from, to, link) {
   let [queue, sentAt] = [Promise.resolve(), 0];
   const at = (time, act) => {
-    queue = queue.then(() => new Promise((resolve) => { setTimeout(resolve, time - performance.now()); })).then(act);
+    queue = queue
+      .then(
+        () =>
+          new Promise((resolve) => {
+            setTimeout(resolve, time - performance.now());
+          }),
+      )
+      .then(act);
   };
   from.on('data', (data) => {
     for (let offset = 0, size = link.kbps ? 1400 : data.length; offset < data.length; offset += size) {
       const piece = data.subarray(offset, offset + size);
       const isLost = Math.random() > (1 - (link.loss ?? 0)) ** Math.ceil(piece.length / 1400);
-      link.busyUntil = Math.max(link.busyUntil ?? 0, performance.now()) + (link.kbps ? (piece.length * 8) / link.kbps : 0);
+      link.busyUntil =
+        Math.max(link.busyUntil ?? 0, performance.now()) + (link.kbps ? (piece.length * 8) / link.kbps : 0);
       sentAt = Math.max(sentAt, link.busyUntil + link.delayMs * (isLost ? 3 : 1));
       at(sentAt, () => to.write(piece));
     }
@@ -55,18 +71,22 @@ export async function viewerLink(node, link, { only = /./ } = {}) {
       response.writeHead(404).end();
       return;
     }
-    const upstream = http.request(node.url + request.url, { method: request.method, headers: request.headers }, async (answer) => {
-      if (answer.statusCode !== 201) {
-        answer.pipe(response.writeHead(answer.statusCode, answer.headers));
-        return;
-      }
-      const sdp = (await answer.toArray()).join('').replaceAll(/a=candidate:\S+ \d tcp .*\r\n/gi, '');
-      const [, port] = /a=candidate:.* (\d+) typ host/.exec(sdp);
-      const relay = await udpLink(Number(port), link);
-      stops.push(relay.stop);
-      const body = sdp.replaceAll(` ${port} typ host`, ` ${relay.port} typ host`);
-      response.writeHead(201, { ...answer.headers, 'content-length': body.length }).end(body);
-    });
+    const upstream = http.request(
+      node.url + request.url,
+      { method: request.method, headers: request.headers },
+      async (answer) => {
+        if (answer.statusCode !== 201) {
+          answer.pipe(response.writeHead(answer.statusCode, answer.headers));
+          return;
+        }
+        const sdp = (await answer.toArray()).join('').replaceAll(/a=candidate:\S+ \d tcp .*\r\n/gi, '');
+        const [, port] = /a=candidate:.* (\d+) typ host/.exec(sdp);
+        const relay = await udpLink(Number(port), link);
+        stops.push(relay.stop);
+        const body = sdp.replaceAll(` ${port} typ host`, ` ${relay.port} typ host`);
+        response.writeHead(201, { ...answer.headers, 'content-length': body.length }).end(body);
+      },
+    );
     request.pipe(upstream.on('error', () => response.destroy()));
   });
   const front = net.createServer({ noDelay: true }, (client) => {

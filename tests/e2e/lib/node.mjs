@@ -48,22 +48,44 @@ export async function ports(count = 1) {
  * Starts a node and waits until it is ready. `env` adds or overrides settings; `join` is a node whose cluster it
  * joins, with `relay` as a relay. It listens on loopback, except for the protocols in `everywhere`, which listen on all addresses.
  */
-export async function startNode(name, { env = {}, args = [], command = 'serve', join = null,
-  relay = false, everywhere = [] } = {}) {
-  const at = { http: await ports(), webrtc: await ports(WEBRTC_PORTS), srt: await ports(),
-    rtmp: await ports(), cluster: await ports() };
+export async function startNode(
+  name,
+  { env = {}, args = [], command = 'serve', join = null, relay = false, everywhere = [] } = {},
+) {
+  const at = {
+    http: await ports(),
+    webrtc: await ports(WEBRTC_PORTS),
+    srt: await ports(),
+    rtmp: await ports(),
+    cluster: await ports(),
+  };
   const data = fs.mkdtempSync(path.join(os.tmpdir(), 'headwater-e2e-'));
-  const listen = Object.fromEntries(['http', 'webrtc', 'srt', 'rtmp', 'cluster'].map(
-    (section) => [`HEADWATER_${section.toUpperCase()}__LISTEN`,
-      `${everywhere.includes(section) ? '0.0.0.0' : '127.0.0.1'}:${at[section]}`]));
-  const member = join && { HEADWATER_CLUSTER__JOIN: `127.0.0.1:${join.ports.cluster}`,
-    HEADWATER_JOIN_TOKEN: joinToken(join, relay), ...(relay && { HEADWATER_CLUSTER__ROLE: 'relay' }) };
-  const launch = (log) => new Program(log, BINARY, [command, '--data', data, ...args],
-    { RUST_LOG: process.env.RUST_LOG ?? 'info', ...listen, ...member, ...env });
+  const listen = Object.fromEntries(
+    ['http', 'webrtc', 'srt', 'rtmp', 'cluster'].map((section) => [
+      `HEADWATER_${section.toUpperCase()}__LISTEN`,
+      `${everywhere.includes(section) ? '0.0.0.0' : '127.0.0.1'}:${at[section]}`,
+    ]),
+  );
+  const member = join && {
+    HEADWATER_CLUSTER__JOIN: `127.0.0.1:${join.ports.cluster}`,
+    HEADWATER_JOIN_TOKEN: joinToken(join, relay),
+    ...(relay && { HEADWATER_CLUSTER__ROLE: 'relay' }),
+  };
+  const launch = (log) =>
+    new Program(log, BINARY, [command, '--data', data, ...args], {
+      RUST_LOG: process.env.RUST_LOG ?? 'info',
+      ...listen,
+      ...member,
+      ...env,
+    });
   const program = launch(name);
   const url = `http://127.0.0.1:${at.http}`;
   const node = {
-    name, program, ports: at, url, data,
+    name,
+    program,
+    ports: at,
+    url,
+    data,
     async stop() {
       const how = await node.program.stop();
       fs.rmSync(data, { recursive: true, force: true });

@@ -5,8 +5,12 @@ import http from 'node:http';
 import path from 'node:path';
 
 const WEB = path.resolve(import.meta.dirname, '../../../origin/web');
-const TYPES = { '.html': 'text/html; charset=utf-8', '.css': 'text/css', '.js': 'text/javascript',
-  '.svg': 'image/svg+xml' };
+const TYPES = {
+  '.html': 'text/html; charset=utf-8',
+  '.css': 'text/css',
+  '.js': 'text/javascript',
+  '.svg': 'image/svg+xml',
+};
 
 function fileOf(route) {
   if (route === '/') return 'index.html';
@@ -18,8 +22,12 @@ function fileOf(route) {
   return route.startsWith('/assets/') ? route.slice('/assets/'.length) : null;
 }
 
-const NOT_LIVE = { type: 'stream-not-found', title: 'Stream not found', status: 404,
-  detail: 'Nothing is published under this name.' };
+const NOT_LIVE = {
+  type: 'stream-not-found',
+  title: 'Stream not found',
+  status: 404,
+  detail: 'Nothing is published under this name.',
+};
 
 /** Starts the server; `answers` maps API routes to their responses. */
 export async function servePages(answers = {}) {
@@ -40,7 +48,9 @@ export async function servePages(answers = {}) {
     response.writeHead(404, { 'content-type': 'application/problem+json', 'retry-after': '1' });
     response.end(JSON.stringify(NOT_LIVE));
   });
-  await new Promise((resolve) => { server.listen(0, '127.0.0.1', resolve); });
+  await new Promise((resolve) => {
+    server.listen(0, '127.0.0.1', resolve);
+  });
   const stop = () => {
     server.close();
     server.closeAllConnections();
@@ -65,8 +75,14 @@ export function loopInPage() {
     if (pathname !== '/whep/loop' || options.method !== 'POST') return outside(address, options);
     const wanted = new URLSearchParams(window.location.search).get('codec') ?? 'H264';
     const { startPattern } = await import('/assets/js/pattern.js');
-    const { stream } = startPattern({ width: 640, height: 360, fps: 30, label: 'loop',
-      withCode: true, withAudio: true });
+    const { stream } = startPattern({
+      width: 640,
+      height: 360,
+      fps: 30,
+      label: 'loop',
+      withCode: true,
+      withAudio: true,
+    });
     const peer = new RTCPeerConnection();
     window.loopPeer = peer;
     await peer.setRemoteDescription({ type: 'offer', sdp: options.body });
@@ -86,7 +102,9 @@ export function loopInPage() {
       await sender.setParameters(parameters);
     }
     await new Promise((resolve) => {
-      const look = () => { if (peer.iceGatheringState === 'complete') resolve(); };
+      const look = () => {
+        if (peer.iceGatheringState === 'complete') resolve();
+      };
       peer.addEventListener('icegatheringstatechange', look);
       look();
     });

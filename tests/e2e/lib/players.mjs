@@ -43,7 +43,9 @@ export async function servePlayers() {
     response.writeHead(200, { 'content-type': TYPES[path.extname(file)] });
     fs.createReadStream(file).pipe(response);
   });
-  await new Promise((resolve) => { server.listen(0, '127.0.0.1', resolve); });
+  await new Promise((resolve) => {
+    server.listen(0, '127.0.0.1', resolve);
+  });
   return {
     url: `http://127.0.0.1:${server.address().port}`,
     stop() {

@@ -7,7 +7,9 @@ import { OUT } from './wait.mjs';
 /** Longer than the node's own `drain_timeout`. */
 const TERM_GRACE_MS = 12_000;
 const running = new Set();
-process.on('exit', () => { for (const child of running) child.kill('SIGKILL'); });
+process.on('exit', () => {
+  for (const child of running) child.kill('SIGKILL');
+});
 // The test runner sends this when a file times out.
 process.on('SIGTERM', () => process.exit(1));
 

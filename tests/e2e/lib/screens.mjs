@@ -13,11 +13,21 @@ export async function checkScreen(page, name) {
     await page.setViewportSize(viewport);
     await page.emulateMedia({ colorScheme: size === 'phone' ? 'dark' : 'light' });
     await page.mouse.move(200, 150 + viewport.width / 100);
-    await page.screenshot({ path: path.join(OUT, `screen-${name}-${size}.png`), fullPage: true, animations: 'disabled' });
-    assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= window.innerWidth), `${name} fits a ${size}`);
+    await page.screenshot({
+      path: path.join(OUT, `screen-${name}-${size}.png`),
+      fullPage: true,
+      animations: 'disabled',
+    });
+    assert.ok(
+      await page.evaluate(() => document.documentElement.scrollWidth <= window.innerWidth),
+      `${name} fits a ${size}`,
+    );
     const { violations } = await page.evaluate(() => window.axe.run());
     const serious = violations.filter(({ impact }) => ['serious', 'critical'].includes(impact));
-    assert.deepEqual(serious.flatMap(({ id, nodes }) => nodes.map(({ html }) => `${name}, ${size}: ${id} in ${html}`)), []);
+    assert.deepEqual(
+      serious.flatMap(({ id, nodes }) => nodes.map(({ html }) => `${name}, ${size}: ${id} in ${html}`)),
+      [],
+    );
   }
   assert.deepEqual(page.failures, []);
 }

@@ -11,18 +11,30 @@ import { PEERS } from './tools.mjs';
 export async function serve(answer) {
   const requests = [];
   const server = http.createServer(async (request, response) => {
-    const asked = { url: request.url, headers: request.headers, body: Buffer.concat(await request.toArray()).toString() };
+    const asked = {
+      url: request.url,
+      headers: request.headers,
+      body: Buffer.concat(await request.toArray()).toString(),
+    };
     requests.push(asked);
     const { status = 200, type = 'text/plain', body = '' } = await answer(asked);
     response.writeHead(status, { 'content-type': type, 'access-control-allow-origin': '*' }).end(body);
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
-  return { url: `http://127.0.0.1:${server.address().port}`, requests, stop: () => server.close().closeAllConnections() };
+  return {
+    url: `http://127.0.0.1:${server.address().port}`,
+    requests,
+    stop: () => server.close().closeAllConnections(),
+  };
 }
 
 /** A request with a JSON body. */
 export function send(node, method, route, body = {}) {
-  return fetch(node.url + route, { method, headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) });
+  return fetch(node.url + route, {
+    method,
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify(body),
+  });
 }
 
 /** The body of a response that must succeed. */
@@ -43,7 +55,11 @@ export function scratchFolder() {
 
 /** Runs ffmpeg with arguments that are separated by spaces, and returns its output. */
 export function ffmpeg(args, program = 'ffmpeg') {
-  return execFileSync(program, `-hide_banner -nostdin -y -loglevel error ${args}`.split(/\s+/), { encoding: 'utf8', maxBuffer: 64 << 20, stdio: 'pipe' });
+  return execFileSync(program, `-hide_banner -nostdin -y -loglevel error ${args}`.split(/\s+/), {
+    encoding: 'utf8',
+    maxBuffer: 64 << 20,
+    stdio: 'pipe',
+  });
 }
 
 /** The checksums of the decoded frames of `input`. */
@@ -53,5 +69,8 @@ export function checksums(input, { map = '0:v', program } = {}) {
 }
 
 export function python(script) {
-  return execFileSync('python3', ['-c', script], { encoding: 'utf8', env: { ...process.env, PYTHONPATH: PEERS } }).trim();
+  return execFileSync('python3', ['-c', script], {
+    encoding: 'utf8',
+    env: { ...process.env, PYTHONPATH: PEERS },
+  }).trim();
 }

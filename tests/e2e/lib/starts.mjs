@@ -58,9 +58,11 @@ export function formatStart(player, source, start, sourceFps, expectedFps = sour
   const errors = start.errors.length ? `; errors: ${[...new Set(start.errors)].join(', ')}` : '';
   const judged = (fault(start, expectedFps) ?? 'ok').padEnd(24);
   if (!start.played) return `${named} ${judged} ${errors}`;
-  return `${named} ${judged} ${start.fps.toFixed(1)} of ${sourceFps} fps, `
-    + `latency ${start.latencyMs ?? '?'} ms, first frame after ${start.startupMs} ms, `
-    + `freezes [${start.freezes}] ms, longest request pause ${start.silentMs} ms${errors}`;
+  return (
+    `${named} ${judged} ${start.fps.toFixed(1)} of ${sourceFps} fps, ` +
+    `latency ${start.latencyMs ?? '?'} ms, first frame after ${start.startupMs} ms, ` +
+    `freezes [${start.freezes}] ms, longest request pause ${start.silentMs} ms${errors}`
+  );
 }
 
 /** Starts `player` once on a fresh page, at a random moment of a segment of `segmentMs`. */
@@ -68,8 +70,7 @@ export async function startOnce(browser, players, player, url, segmentMs = 2000)
   const page = await openPlayer(browser, players, player);
   try {
     await sleep(Math.random() * segmentMs);
-    return summary(await page.evaluate((given) => window.watch(...given),
-      [player, url, OBSERVED_MS, TIMEOUT_MS]));
+    return summary(await page.evaluate((given) => window.watch(...given), [player, url, OBSERVED_MS, TIMEOUT_MS]));
   } finally {
     await page.context().close();
   }

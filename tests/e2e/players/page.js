@@ -1,8 +1,15 @@
 // Starts one player in this page and records its frames, requests and errors for `lib/starts.mjs` and the matrix.
 import { BurntInClock } from '/assets/js/latency.js';
 
-const LIBRARIES = { 'hls.js': 'hls.js', 'hls.js (tuned)': 'hls.js', shaka: 'shaka.js', 'video.js': 'video.js', 'video.js (segments)': 'video.js',
-  'dash.js': 'dash.js', native: null };
+const LIBRARIES = {
+  'hls.js': 'hls.js',
+  'hls.js (tuned)': 'hls.js',
+  shaka: 'shaka.js',
+  'video.js': 'video.js',
+  'video.js (segments)': 'video.js',
+  'dash.js': 'dash.js',
+  native: null,
+};
 
 /** Some define `window.choose`, which switches to the rendition of a height as their own logic would: keeping the buffer. */
 const STARTERS = {
@@ -14,7 +21,9 @@ const STARTERS = {
     if (tuned) player.on('hlsInitPtsFound', () => player.audioStreamController.tick());
     player.loadSource(url);
     player.attachMedia(video);
-    window.choose = (lines) => { player.loadLevel = player.levels.findIndex(({ height }) => height === lines); };
+    window.choose = (lines) => {
+      player.loadLevel = player.levels.findIndex(({ height }) => height === lines);
+    };
   },
   'hls.js (tuned)': (video, url, fail) => STARTERS['hls.js'](video, url, fail, true),
   'dash.js': (video, url, fail) => {
@@ -35,7 +44,10 @@ const STARTERS = {
     await player.load(url);
     window.choose = (lines) => {
       player.configure({ abr: { enabled: false } });
-      player.selectVariantTrack(player.getVariantTracks().find(({ height }) => height === lines), false);
+      player.selectVariantTrack(
+        player.getVariantTracks().find(({ height }) => height === lines),
+        false,
+      );
     };
   },
   'video.js': (video, url, fail, options) => {
@@ -74,7 +86,9 @@ async function play(name, url) {
   const video = document.querySelector('video');
   const seen = { began: performance.now(), frames: [], requests: [], errors: [], sizes: [] };
   window.seen = seen;
-  const fail = (what) => { if (seen.errors.length < 20) seen.errors.push(what); };
+  const fail = (what) => {
+    if (seen.errors.length < 20) seen.errors.push(what);
+  };
   video.addEventListener('error', () => fail(`media element: ${video.error?.message}`));
   video.addEventListener('resize', () => seen.sizes.push([video.videoWidth, video.videoHeight]));
   seen.clock = new BurntInClock(video, (presentationTime, presentedFrames) => {
@@ -95,22 +109,35 @@ async function play(name, url) {
 function report() {
   const { clock, ...seen } = window.seen;
   const video = document.querySelector('video');
-  return { ...seen, now: performance.now(), delays: clock.log.map(([, delay]) => delay),
-    audioBytes: video.webkitAudioDecodedByteCount, time: video.currentTime };
+  return {
+    ...seen,
+    now: performance.now(),
+    delays: clock.log.map(([, delay]) => delay),
+    audioBytes: video.webkitAudioDecodedByteCount,
+    time: video.currentTime,
+  };
 }
 
 /** Decoder counters. */
 function counts() {
   const video = document.querySelector('video');
-  return { video: video.getVideoPlaybackQuality().totalVideoFrames, audio: video.webkitAudioDecodedByteCount,
-    errors: 0, size: `${video.videoWidth}x${video.videoHeight}`, messages: window.seen.errors };
+  return {
+    video: video.getVideoPlaybackQuality().totalVideoFrames,
+    audio: video.webkitAudioDecodedByteCount,
+    errors: 0,
+    size: `${video.videoWidth}x${video.videoHeight}`,
+    messages: window.seen.errors,
+  };
 }
 
 /** Plays until `observeMs` after the first frame, for which it waits at most `timeoutMs`. */
 async function watch(name, url, observeMs, timeoutMs) {
   await play(name, url);
   const { frames, began } = window.seen;
-  const pause = () => new Promise((resolve) => { setTimeout(resolve, 100); });
+  const pause = () =>
+    new Promise((resolve) => {
+      setTimeout(resolve, 100);
+    });
   while (!frames.length && performance.now() < began + timeoutMs) await pause();
   while (frames.length && performance.now() < frames[0][0] + observeMs) await pause();
   return report();

@@ -22,7 +22,9 @@ const folder = scratchFolder();
 
 before(async () => {
   [fixture.browser, fixture.players] = await Promise.all([launch(), servePlayers()]);
-  fixture.nodes = await startCluster('backup', 3, { env: { HEADWATER_RECORD: `[{streams="links/*",to="${folder}/recordings"}]` } });
+  fixture.nodes = await startCluster('backup', 3, {
+    env: { HEADWATER_RECORD: `[{streams="links/*",to="${folder}/recordings"}]` },
+  });
   fixture.node = fixture.nodes[2];
 });
 after(async () => {
@@ -33,19 +35,31 @@ after(async () => {
 
 test('a backup takes over whenever the main encoder dies, without a discontinuity', async (t) => {
   const [first, second, node] = fixture.nodes;
-  const roles = (wanted) => until(`the publishers are ${wanted}`, async () => {
-    const { publishers } = (await second.api('/api/v1/streams/live/show')).redundancy;
-    const found = publishers.map(({ role, state }) => `${role} ${state}`).sort().join();
-    if (found !== wanted) throw new Error(found);
-    return true;
-  });
+  const roles = (wanted) =>
+    until(`the publishers are ${wanted}`, async () => {
+      const { publishers } = (await second.api('/api/v1/streams/live/show')).redundancy;
+      const found = publishers
+        .map(({ role, state }) => `${role} ${state}`)
+        .sort()
+        .join();
+      if (found !== wanted) throw new Error(found);
+      return true;
+    });
   let main = publishRtmp('backup-main', first, 'live/show', SMALL);
   await first.live('live/show');
   const backup = publishSrt('backup-backup', second, 'live/show:role=backup', SMALL);
   t.after(() => Promise.all([main.kill(), backup.kill()]));
   await roles('backup standing-by');
-  assert.notEqual(await publishRtmp('backup-second', node, 'live/show?role=backup', SMALL).exited, '0', 'a second backup is refused');
-  const pages = await Promise.all(['webrtc', 'http'].map((protocol) => openSite(fixture, `backup-${protocol}`, { src: `${node.url}/live/show`, protocol })));
+  assert.notEqual(
+    await publishRtmp('backup-second', node, 'live/show?role=backup', SMALL).exited,
+    '0',
+    'a second backup is refused',
+  );
+  const pages = await Promise.all(
+    ['webrtc', 'http'].map((protocol) =>
+      openSite(fixture, `backup-${protocol}`, { src: `${node.url}/live/show`, protocol }),
+    ),
+  );
   for (const page of pages) await waitForFrames(page, 'whep', { frames: 60 });
   const freezes = [[], []];
   for (let kill = 0; kill < KILLS; kill += 1) {
@@ -56,7 +70,13 @@ test('a backup takes over whenever the main encoder dies, without a discontinuit
     await until('the backup is on air', async () => (await second.api('/api/v1/streams/live/show')).publisher);
     await sleep(2500);
     for (const [at, page] of pages.entries()) {
-      const times = [...await page.evaluate((from) => window.seen.frames.map(([time]) => time).filter((time) => time > from), since - 100), Date.now()];
+      const times = [
+        ...(await page.evaluate(
+          (from) => window.seen.frames.map(([time]) => time).filter((time) => time > from),
+          since - 100,
+        )),
+        Date.now(),
+      ];
       freezes[at].push(Math.max(...times.map((time, index) => time - (times[index - 1] ?? since))));
     }
     await main.kill();
@@ -95,24 +115,53 @@ async function link(port) {
 test('two SRT links that fail in turn lose no frame', async (t) => {
   const [node] = fixture.nodes;
   const file = `${folder}/links.ts`;
-  ffmpeg(`-f lavfi -i testsrc2=s=320x180:r=30:d=14 -f lavfi -i sine=d=14 -c:v libx264 -preset ultrafast -g 30 -b:v 500k -c:a aac ${file}`);
+  ffmpeg(
+    `-f lavfi -i testsrc2=s=320x180:r=30:d=14 -f lavfi -i sine=d=14 -c:v libx264 -preset ultrafast -g 30 -b:v 500k -c:a aac ${file}`,
+  );
   const links = await Promise.all([link(node.ports.srt), link(node.ports.srt)]);
   t.after(() => links.forEach((it) => it.stop()));
-  const outputs = links.map(({ port }) => `[f=mpegts:onfail=ignore]srt://127.0.0.1:${port}?streamid=publish:links/show:role=link&linger=1`);
-  const encoder = new Program('backup-links', 'ffmpeg', ['-nostdin', '-loglevel', 'error', '-re', '-i', file, '-map', '0', '-c', 'copy', '-f', 'tee', outputs.join('|')]);
+  const outputs = links.map(
+    ({ port }) => `[f=mpegts:onfail=ignore]srt://127.0.0.1:${port}?streamid=publish:links/show:role=link&linger=1`,
+  );
+  const encoder = new Program('backup-links', 'ffmpeg', [
+    '-nostdin',
+    '-loglevel',
+    'error',
+    '-re',
+    '-i',
+    file,
+    '-map',
+    '0',
+    '-c',
+    'copy',
+    '-f',
+    'tee',
+    outputs.join('|'),
+  ]);
   t.after(() => encoder.kill());
-  await until('both links are there', async () => (await node.api('/api/v1/streams/links/show')).redundancy.links === 2);
-  for (const [one, downMs] of [[0, 1500], [1, 1500], [0, 0]]) {
+  await until(
+    'both links are there',
+    async () => (await node.api('/api/v1/streams/links/show')).redundancy.links === 2,
+  );
+  for (const [one, downMs] of [
+    [0, 1500],
+    [1, 1500],
+    [0, 0],
+  ]) {
     await sleep(1500);
     links[one].isDown = true;
     await sleep(downMs);
     links[one].isDown = downMs === 0;
   }
   await encoder.exited;
-  const recording = await until('the recording is over', async () => {
-    const { recordings } = await node.api('/api/v1/recordings?stream=links/show');
-    return recordings.find(({ state }) => state === 'finished');
-  }, 40_000);
+  const recording = await until(
+    'the recording is over',
+    async () => {
+      const { recordings } = await node.api('/api/v1/recordings?stream=links/show');
+      return recordings.find(({ state }) => state === 'finished');
+    },
+    40_000,
+  );
   fs.writeFileSync(`${folder}/links.mp4`, await download(node.url + recording.download));
   assert.deepEqual(checksums(`-i ${folder}/links.mp4`), checksums(`-i ${file}`));
 });

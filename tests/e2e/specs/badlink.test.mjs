@@ -29,23 +29,47 @@ test('SRT over a bad link loses no frame', { timeout: (SECONDS + 60) * 1000 }, a
   const encoder = fixture.keep(publishSrt('badlink-encoder', through, 'bad', { latencyMs: 2000 }));
   await fixture.node.live('bad');
   const file = path.join(OUT, 'badlink.ts');
-  const reader = fixture.keep(new Program('badlink-reader', 'ffmpeg', ['-hide_banner', '-nostdin', '-y',
-    '-loglevel', 'error', '-i', `srt://127.0.0.1:${fixture.node.ports.srt}?streamid=request:bad`,
-    '-t', String(SECONDS), '-c', 'copy', file]));
+  const reader = fixture.keep(
+    new Program('badlink-reader', 'ffmpeg', [
+      '-hide_banner',
+      '-nostdin',
+      '-y',
+      '-loglevel',
+      'error',
+      '-i',
+      `srt://127.0.0.1:${fixture.node.ports.srt}?streamid=request:bad`,
+      '-t',
+      String(SECONDS),
+      '-c',
+      'copy',
+      file,
+    ]),
+  );
   assert.equal(await reader.exited, '0', reader.log());
   await encoder.kill();
   const counts = link.counts();
   link.close();
 
-  const output = execFileSync('ffprobe', ['-v', 'error', '-select_streams', 'v:0', '-show_entries',
-    'packet=dts_time', '-of', 'csv=p=0', file], { encoding: 'utf8' });
+  const output = execFileSync(
+    'ffprobe',
+    ['-v', 'error', '-select_streams', 'v:0', '-show_entries', 'packet=dts_time', '-of', 'csv=p=0', file],
+    { encoding: 'utf8' },
+  );
   const times = output.split('\n').map(parseFloat).filter(Number.isFinite);
-  const gaps = times.slice(1).map((time, n) => time - times[n])
+  const gaps = times
+    .slice(1)
+    .map((time, n) => time - times[n])
     .filter((step) => Math.abs(step - 1 / RATE) > 0.002);
   const lost = await counter('headwater_srt_packets_lost_total');
   const dropped = await counter('headwater_srt_packets_dropped_total{direction="in"}');
-  report('badlink', { seconds: SECONDS, frames: times.length, gaps: gaps.length, ...counts,
-    lostAndRecovered: lost, givenUp: dropped });
+  report('badlink', {
+    seconds: SECONDS,
+    frames: times.length,
+    gaps: gaps.length,
+    ...counts,
+    lostAndRecovered: lost,
+    givenUp: dropped,
+  });
   assert.ok(counts.dropped > counts.passed * 0.02, `the link dropped only ${counts.dropped}`);
   assert.ok(lost > 0, 'the node noticed the loss');
   assert.equal(dropped, 0, 'the node recovered every packet');

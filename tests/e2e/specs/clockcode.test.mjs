@@ -1,8 +1,7 @@
 // The clock code, without a browser: `clockcode.js` reads back what it draws.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { BAND_DIVISOR, age, check, columns, draw, read, rowsToRead }
-  from '../../../origin/web/js/clockcode.js';
+import { BAND_DIVISOR, age, check, columns, draw, read, rowsToRead } from '../../../origin/web/js/clockcode.js';
 
 /** A luma-only canvas context. */
 function raster(width, height) {
@@ -33,7 +32,13 @@ test('the code has the documented layout', () => {
 });
 
 test('a drawn code is read back at every common size', () => {
-  for (const [width, height] of [[320, 180], [426, 240], [640, 360], [1280, 720], [1920, 1080]]) {
+  for (const [width, height] of [
+    [320, 180],
+    [426, 240],
+    [640, 360],
+    [1280, 720],
+    [1920, 1080],
+  ]) {
     for (const time of [0, 1, 0xffffff, 1_800_000_123_456]) {
       const context = raster(width, height);
       draw(context, width, height, time);

@@ -13,12 +13,13 @@ const PLAYERS = ['dash.js', 'shaka'];
 /** Longer than two segments, so that the players must have followed the manifest's updates. */
 const FRAMES = 150;
 
-const fixture = useFixture('dash', { env: {
-  HEADWATER_AUTH__KEYS: `[{secret="${SECRET}"}]`,
-  HEADWATER_AUTH__RULES: '[{streams="**",publish="anyone"}]',
-} });
+const fixture = useFixture('dash', {
+  env: { HEADWATER_AUTH__KEYS: `[{secret="${SECRET}"}]`, HEADWATER_AUTH__RULES: '[{streams="**",publish="anyone"}]' },
+});
 let players;
-before(async () => { players = await servePlayers(); });
+before(async () => {
+  players = await servePlayers();
+});
 after(() => players?.stop());
 
 function token(claims) {
@@ -32,10 +33,14 @@ async function assertPlays(page, player, size) {
   const counts = () => page.evaluate(() => window.counts());
   await until(`${player} shows ${size}`, async () => (await counts()).size === size, 60_000);
   const first = await counts();
-  await until(`${player} goes on`, async () => {
-    const now = await counts();
-    return now.video >= first.video + FRAMES && now.audio > first.audio;
-  }, 60_000);
+  await until(
+    `${player} goes on`,
+    async () => {
+      const now = await counts();
+      return now.video >= first.video + FRAMES && now.audio > first.audio;
+    },
+    60_000,
+  );
 }
 
 test('DASH players start with a token, and continue when the publisher returns with another size', async () => {
@@ -43,24 +48,32 @@ test('DASH players start with a token, and continue when the publisher returns w
   const publish = (size) => fixture.keep(publishRtmp(`dash-${size}`, fixture.node, stream, { size, clock: true }));
   const encoder = publish('640x360');
   await fixture.node.live(stream);
-  const pages = await Promise.all(PLAYERS.map(async (player) => {
-    const page = await openPlayer(fixture.browser, players, player);
-    const urls = [];
-    page.on('request', (request) => urls.push(request.url()));
-    const url = `${fixture.node.url}/dash/${stream}/manifest.mpd?token=${token({ play: [stream], sub: player, max_sessions: 1 })}`;
-    await page.evaluate((given) => window.play(...given), [player, url]);
-    await assertPlays(page, player, '640x360');
-    console.log(formatStart(player, 'ffmpeg', summary(await page.evaluate(() => window.report())), 0));
-    return { player, page, urls };
-  }));
+  const pages = await Promise.all(
+    PLAYERS.map(async (player) => {
+      const page = await openPlayer(fixture.browser, players, player);
+      const urls = [];
+      page.on('request', (request) => urls.push(request.url()));
+      const url = `${fixture.node.url}/dash/${stream}/manifest.mpd?token=${token({ play: [stream], sub: player, max_sessions: 1 })}`;
+      await page.evaluate((given) => window.play(...given), [player, url]);
+      await assertPlays(page, player, '640x360');
+      console.log(formatStart(player, 'ffmpeg', summary(await page.evaluate(() => window.report())), 0));
+      return { player, page, urls };
+    }),
+  );
   await encoder.kill();
   publish('480x270');
-  await Promise.all(pages.map(async ({ player, page, urls }) => {
-    await assertPlays(page, player, '480x270');
-    console.log(formatStart(player, 'ffmpeg, twice', summary(await page.evaluate(() => window.report())), 0));
-    const remote = urls.filter((url) => url.startsWith('http') && !url.startsWith(players.url));
-    assert.deepEqual(remote.filter((url) => !url.startsWith(fixture.node.url)), [], 'no request to a third party');
-    assert.equal(remote.filter((url) => url.includes('token=')).length, 1, 'the pass replaces the token');
-    await page.context().close();
-  }));
+  await Promise.all(
+    pages.map(async ({ player, page, urls }) => {
+      await assertPlays(page, player, '480x270');
+      console.log(formatStart(player, 'ffmpeg, twice', summary(await page.evaluate(() => window.report())), 0));
+      const remote = urls.filter((url) => url.startsWith('http') && !url.startsWith(players.url));
+      assert.deepEqual(
+        remote.filter((url) => !url.startsWith(fixture.node.url)),
+        [],
+        'no request to a third party',
+      );
+      assert.equal(remote.filter((url) => url.includes('token=')).length, 1, 'the pass replaces the token');
+      await page.context().close();
+    }),
+  );
 });

@@ -12,11 +12,16 @@ test('the demo plays by WHEP and by LL-HLS, and its clock code can be read', asy
   await fixture.node.live('demo');
   const page = await playAll(fixture, 'demo', { size: null });
   const found = {};
-  await Promise.all(['whep', 'hls'].map(async (which) => {
-    const samples = await sampleLatency(page, which, 3000, 30);
-    found[which] = { samples: samples.length, p50: percentile(samples, 0.5) };
-    assert.ok(found[which].p50 > -50 && found[which].p50 < 30_000, `${which} has a latency of ${found[which].p50} ms`);
-  }));
+  await Promise.all(
+    ['whep', 'hls'].map(async (which) => {
+      const samples = await sampleLatency(page, which, 3000, 30);
+      found[which] = { samples: samples.length, p50: percentile(samples, 0.5) };
+      assert.ok(
+        found[which].p50 > -50 && found[which].p50 < 30_000,
+        `${which} has a latency of ${found[which].p50} ms`,
+      );
+    }),
+  );
   await page.getByText('from the burnt-in clock').nth(1).waitFor();
   const { viewers, hls_viewers: byHls } = await fixture.node.api('/api/v1/streams/demo');
   assert.deepEqual([viewers, byHls], [1, 1], 'each player is counted');

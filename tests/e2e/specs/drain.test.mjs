@@ -55,7 +55,11 @@ async function drain(name, owner, { paused = false } = {}) {
   await nodes[owner].live(STREAM);
   const [first, second] = nodes;
   const servers = nodes.map(({ url }) => url).join(',');
-  const page = await open(browser, `${name}-play`, `${first.url}/play/${STREAM}?${new URLSearchParams({ servers, compare: '1' })}`);
+  const page = await open(
+    browser,
+    `${name}-play`,
+    `${first.url}/play/${STREAM}?${new URLSearchParams({ servers, compare: '1' })}`,
+  );
   for (const which of ['whep', 'hls']) await waitForFrames(page, which, { frames: 45 });
   await page.evaluate(watch);
   if (paused) {
@@ -65,7 +69,7 @@ async function drain(name, owner, { paused = false } = {}) {
   }
   first.program.child.kill('SIGTERM');
   const at = () => page.evaluate(() => window.playerOf('whep').player.route.server.url);
-  await until('the player has moved', async () => await at() === second.url);
+  await until('the player has moved', async () => (await at()) === second.url);
   return { page, first };
 }
 

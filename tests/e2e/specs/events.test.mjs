@@ -13,12 +13,18 @@ async function watch(stream, relation, wanted) {
   const peer = new RTCPeerConnection();
   peer.addTransceiver('video', { direction: 'recvonly' });
   await peer.setLocalDescription(await peer.createOffer());
-  const answer = await fetch(`/whep/${stream}`, { method: 'POST', body: peer.localDescription.sdp,
-    headers: { 'content-type': 'application/sdp' } });
+  const answer = await fetch(`/whep/${stream}`, {
+    method: 'POST',
+    body: peer.localDescription.sdp,
+    headers: { 'content-type': 'application/sdp' },
+  });
   await peer.setRemoteDescription({ type: 'answer', sdp: await answer.text() });
   const link = answer.headers.get('link').match(`<([^>]*)>; rel="${relation}"; events="([^"]*)"`);
-  const created = await fetch(link[1], { method: 'POST', body: JSON.stringify(wanted),
-    headers: { 'content-type': 'application/json' } });
+  const created = await fetch(link[1], {
+    method: 'POST',
+    body: JSON.stringify(wanted),
+    headers: { 'content-type': 'application/json' },
+  });
   const feed = created.headers.get('location');
   const source = new EventSource(feed);
   const events = [];
@@ -38,10 +44,11 @@ test('a viewer receives events about the publisher and other viewers', async () 
   assert.match(session.feed, new RegExp(`^/whep/show/-/[0-9a-f]+/sse/${ALL.join()}$`));
 
   const events = () => page.evaluate(() => window.events.events);
-  const receives = (event) => until(`the event ${JSON.stringify(event)}`, async () => {
-    const all = await events();
-    return all.some((one) => JSON.stringify(one) === JSON.stringify(event));
-  });
+  const receives = (event) =>
+    until(`the event ${JSON.stringify(event)}`, async () => {
+      const all = await events();
+      return all.some((one) => JSON.stringify(one) === JSON.stringify(event));
+    });
   await receives(['active', {}]);
   await receives(['viewercount', { viewercount: 1 }]);
   const layers = await until('the layers', async () => (await events()).find(([name]) => name === 'layers'));

@@ -45,7 +45,10 @@ function watch() {
     seen[name] = Math.max(seen[name], now - last[name]);
     last[name] = now;
   };
-  for (const [name, video] of [['hls', hls], ['whep', whep]]) {
+  for (const [name, video] of [
+    ['hls', hls],
+    ['whep', whep],
+  ]) {
     const each = () => {
       mark(name);
       video.requestVideoFrameCallback(each);
@@ -106,7 +109,7 @@ async function survives(page, how, act, next) {
   await until('the last frame stays visible', () => page.evaluate(() => window.watched.seen.held > 0));
   await page.screenshot({ path: path.join(OUT, `failover-${how}-2-during.png`) });
   for (const which of ['hls', 'whep']) {
-    await until(`${which} has moved`, async () => await nodeOf(page, which) === next.url);
+    await until(`${which} has moved`, async () => (await nodeOf(page, which)) === next.url);
     if (which === 'hls') await page.locator('#figures > *').last().getByText('does not answer').waitFor();
     await waitForFrames(page, which, { frames: 60 });
   }

@@ -25,7 +25,10 @@ test('WHEP stays near the browser’s own floor', async () => {
   assert.ok(over <= allowedOverFloor(floor, WHEP_OVER_FLOOR_MS), `WHEP is ${over} ms over the browser's floor`);
 });
 
-for (const [parts, at] of [[200, fixture], [100, short]]) {
+for (const [parts, at] of [
+  [200, fixture],
+  [100, short],
+]) {
   test(`HTTP with parts of ${parts} ms has less latency than hls.js`, async (t) => {
     const players = await servePlayers();
     t.after(() => players.stop());

@@ -24,7 +24,11 @@ test('a viewer switches layers without reconnecting: by choice, and while its li
     await player.mouse.move(0, 0);
     return (await player.getByLabel('Quality').locator('option').count()) === 3;
   });
-  assert.deepEqual(await player.getByLabel('Quality').locator('option').allTextContents(), ['Auto: 360p', '360p', '180p']);
+  assert.deepEqual(await player.getByLabel('Quality').locator('option').allTextContents(), [
+    'Auto: 360p',
+    '360p',
+    '180p',
+  ]);
   await player.getByLabel('Quality').selectOption('180p');
   await width(player, 320);
   await player.getByLabel('Quality').selectOption('auto');
@@ -56,7 +60,7 @@ test('a viewer whose link cannot carry the only layer keeps its audio', async ()
   const { webrtc } = fixture.node.ports;
   const link = narrowDown(webrtc, webrtc + WEBRTC_PORTS - 1, 500);
   try {
-    await until('the node drops video', async () => await dropped() > 1, 60_000);
+    await until('the node drops video', async () => (await dropped()) > 1, 60_000);
     const before = (await read(player, 'whep')).stats;
     await waitForFrames(player, 'whep', { frames: 40 });
     const { lost, received } = (await read(player, 'whep')).stats;

@@ -16,10 +16,16 @@ import { servePlayers } from '../lib/players.mjs';
 import { OUT, percentile, report, until } from '../lib/wait.mjs';
 
 const FRAME_MS = 1000 / 30;
-const fixture = useFixture('library', { command: 'demo', env: {
-  HEADWATER_INGEST__RECONNECT_WINDOW: '6s', HEADWATER_RENDITIONS: '[{streams="ladder/*",ladder=["180p@200k"]}]',
-} });
-before(async () => { fixture.players = await servePlayers(); });
+const fixture = useFixture('library', {
+  command: 'demo',
+  env: {
+    HEADWATER_INGEST__RECONNECT_WINDOW: '6s',
+    HEADWATER_RENDITIONS: '[{streams="ladder/*",ladder=["180p@200k"]}]',
+  },
+});
+before(async () => {
+  fixture.players = await servePlayers();
+});
 after(() => fixture.players?.stop());
 
 /** Opens a page that is closed with the test. */
@@ -43,7 +49,10 @@ test('older pages can still load hls.js from the node', async () => {
 
 const protocolOf = async (page) => (await waitForFrames(page, 'whep')).stats.protocol;
 
-for (const [protocol, attributes] of [['webrtc', {}], ['http', { protocol: 'http' }]]) {
+for (const [protocol, attributes] of [
+  ['webrtc', {}],
+  ['http', { protocol: 'http' }],
+]) {
   test(`two lines of HTML play by ${protocol}, and know each frame's capture time`, async (t) => {
     const page = await site(t, protocol, attributes);
     assert.equal(await protocolOf(page), protocol);
@@ -83,10 +92,14 @@ test('it falls back to HTTP if WebRTC is blocked or a CDN lacks it, and to nativ
   const cdn = await link(t, { delayMs: 10 }, { only: /^\/hls\// });
   assert.equal(await protocolOf(await site(t, 'cdn', { src: `${cdn.url}/demo` })), 'http');
   const native = await site(t, 'native', {}, { before: 'window.MediaSource = window.RTCPeerConnection = undefined' });
-  await until('it plays natively', async () => {
-    const { phase, presented, stats } = await read(native, 'whep');
-    return phase === 'playing' && presented > 30 && stats.protocol === 'native';
-  }, 40_000);
+  await until(
+    'it plays natively',
+    async () => {
+      const { phase, presented, stats } = await read(native, 'whep');
+      return phase === 'playing' && presented > 30 && stats.protocol === 'native';
+    },
+    40_000,
+  );
 });
 
 test('it waits for a node that is full for a moment, and plays by HTTP if it stays full', async (t) => {
@@ -132,19 +145,30 @@ test('it waits for a stream, follows another size and codec, and tells of its en
   await all((page) => eventOf(page, 'error', { code: 'not-live' }));
   const h264 = '-c:v libx264 -preset ultrafast -tune zerolatency -g 30';
   const av1 = '-c:v libsvtav1 -preset 12 -g 30 -svtav1-params lp=1:pred-struct=1';
-  for (const [codec, size, name] of [[h264, '320x180', /264|avc/], [h264, '256x144', /264|avc/], [av1, '320x180', /av0?1/i]]) {
+  for (const [codec, size, name] of [
+    [h264, '320x180', /264|avc/],
+    [h264, '256x144', /264|avc/],
+    [av1, '320x180', /av0?1/i],
+  ]) {
     const encoder = fixture.keep(publishAs('library-changing', fixture.node, 'rtmp/changing', codec, { size }));
     await all(async (page) => {
-      await until(`${size} plays`, async () => {
-        const { stats } = await waitForFrames(page, 'whep', { frames: 15 });
-        return `${stats.width}x${stats.height}` === size && name.test(stats.codec);
-      }, 40_000);
+      await until(
+        `${size} plays`,
+        async () => {
+          const { stats } = await waitForFrames(page, 'whep', { frames: 15 });
+          return `${stats.width}x${stats.height}` === size && name.test(stats.codec);
+        },
+        40_000,
+      );
     });
     await encoder.stop();
   }
   await all((page) => eventOf(page, 'error', { code: 'stream-ended', fatal: false }));
   await all((page) => page.getByText('The stream has ended').waitFor());
-  assert.deepEqual(pages.flatMap((page) => page.failures), []);
+  assert.deepEqual(
+    pages.flatMap((page) => page.failures),
+    [],
+  );
 });
 
 test('a wrong address, a wrong clock and a proxy that holds data back each get a message and a code', async (t) => {
@@ -167,7 +191,10 @@ test('a wrong address, a wrong clock and a proxy that holds data back each get a
 
 test('the npm package has all its modules, and loads without a browser', async () => {
   const folder = fs.mkdtempSync(path.join(OUT, 'package-'));
-  const file = execFileSync('npm', ['pack', '--silent', path.join(ROOT, 'origin/web/sdk')], { cwd: folder, encoding: 'utf8' });
+  const file = execFileSync('npm', ['pack', '--silent', path.join(ROOT, 'origin/web/sdk')], {
+    cwd: folder,
+    encoding: 'utf8',
+  });
   execFileSync('tar', ['-xzf', file.trim()], { cwd: folder });
   const { Player } = await import(path.join(folder, 'package/headwater.js'));
   assert.equal(typeof Player, 'function');

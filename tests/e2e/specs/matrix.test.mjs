@@ -9,7 +9,9 @@ import { servePlayers } from '../lib/players.mjs';
 import { useFixture } from '../lib/fixture.mjs';
 
 const fixture = useFixture('matrix');
-before(async () => { fixture.players = await servePlayers(); });
+before(async () => {
+  fixture.players = await servePlayers();
+});
 after(() => fixture.players?.stop());
 
 /** More rows starve each other on two slow cores. Each browser player starts beside lighter rows. */
@@ -32,11 +34,14 @@ test('the rows cover every publisher and every player', () => {
 });
 
 test('players continue when their publisher reconnects', { concurrency: ROWS_AT_ONCE }, async (t) => {
-  await Promise.all(ROWS.map(([publisher, players, options]) => (
-    t.test(`${publisher} to ${players.join(' and ')}${options ? ', at another size' : ''}`, async () => {
-      for (const { player, began, returned } of await runRow(fixture, publisher, players, options)) {
-        assert.ok(began.ok, `${player}: ${began.why}`);
-        assert.ok(returned.ok || LIMITS[player], `${player} after the reconnect: ${returned.why}`);
-      }
-    }))));
+  await Promise.all(
+    ROWS.map(([publisher, players, options]) =>
+      t.test(`${publisher} to ${players.join(' and ')}${options ? ', at another size' : ''}`, async () => {
+        for (const { player, began, returned } of await runRow(fixture, publisher, players, options)) {
+          assert.ok(began.ok, `${player}: ${began.why}`);
+          assert.ok(returned.ok || LIMITS[player], `${player} after the reconnect: ${returned.why}`);
+        }
+      }),
+    ),
+  );
 });

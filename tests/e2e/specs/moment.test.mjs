@@ -17,7 +17,13 @@ const SETTLE_MS = STRICT ? 30_000 : 6000;
 const WATCH_MS = STRICT ? 60_000 : 4000;
 const LOSS = 0.005;
 /** Each viewer's node, and its link's latency in one direction. The second viewer's clock is a minute ahead. */
-const VIEWERS = [[0, 5], [0, 80], [1, 20], [2, 40], [2, 80]];
+const VIEWERS = [
+  [0, 5],
+  [0, 80],
+  [1, 20],
+  [2, 40],
+  [2, 80],
+];
 const CLOCK_ERROR_MS = 60_000;
 const TARGETS_MS = { webrtc: 500, http: 1200 };
 
@@ -33,12 +39,15 @@ before(async () => {
     HEADWATER_PLAY__TARGET_LATENCY: `${TARGETS_MS.webrtc}ms`,
     HEADWATER_PLAY__RULES: `[{streams="*/http",target_latency="${TARGETS_MS.http}ms"}]`,
   };
-  const origin = await startNode('moment-origin', { args: ['--region', 'a'],
-    env: { ...env, HEADWATER_CLUSTER__ADVERTISE: `127.0.0.1:${advertised}` } });
+  const origin = await startNode('moment-origin', {
+    args: ['--region', 'a'],
+    env: { ...env, HEADWATER_CLUSTER__ADVERTISE: `127.0.0.1:${advertised}` },
+  });
   nodes.push(origin);
   stops.push((await udpLink(origin.ports.cluster, { delayMs: 30, loss: LOSS }, advertised)).stop);
   const join = { ...origin, ports: { cluster: advertised } };
-  for (const region of ['a', 'b']) nodes.push(await startNode(`moment-${region}`, { args: ['--region', region], env, join, relay: true }));
+  for (const region of ['a', 'b'])
+    nodes.push(await startNode(`moment-${region}`, { args: ['--region', region], env, join, relay: true }));
   fixture.node = origin;
 });
 after(async () => {
@@ -60,7 +69,11 @@ function spreads(logs, from, to) {
 for (const [protocol, targetMs] of Object.entries(TARGETS_MS)) {
   test(`five players show the same frame by ${protocol}`, async (t) => {
     const stream = `moment/${protocol}`;
-    const encoder = publishRtmp(`moment-${protocol}`, nodes[0], stream, { size: '320x180', clock: true, more: ['-b:v', '200k'] });
+    const encoder = publishRtmp(`moment-${protocol}`, nodes[0], stream, {
+      size: '320x180',
+      clock: true,
+      more: ['-b:v', '200k'],
+    });
     t.after(() => encoder.kill());
     await nodes[0].live(stream);
     const pages = [];
@@ -68,7 +81,12 @@ for (const [protocol, targetMs] of Object.entries(TARGETS_MS)) {
       const link = await viewerLink(nodes[node], { delayMs, loss: LOSS });
       stops.push(link.stop);
       const script = at === 1 ? `{ const now = Date.now; Date.now = () => now() + ${CLOCK_ERROR_MS}; }` : '';
-      const page = await openSite(fixture, `moment-${at}`, { src: `${link.url}/${stream}`, servers: link.url, protocol }, { before: script });
+      const page = await openSite(
+        fixture,
+        `moment-${at}`,
+        { src: `${link.url}/${stream}`, servers: link.url, protocol },
+        { before: script },
+      );
       await page.setViewportSize({ width: 320, height: 200 });
       t.after(() => page.context().close());
       await waitForFrames(page, 'whep');
@@ -81,12 +99,22 @@ for (const [protocol, targetMs] of Object.entries(TARGETS_MS)) {
     logs[1] = logs[1].map(([at, latency]) => [at - CLOCK_ERROR_MS, latency - CLOCK_ERROR_MS]);
     const apart = spreads(logs, from, from + WATCH_MS);
     const stats = (await Promise.all(pages.map((page) => read(page, 'whep')))).map((one) => one.stats);
-    const figures = { p50: percentile(apart, 0.5), p95: percentile(apart, 0.95),
-      latencies: stats.map(({ latencyMs }) => Math.round(latencyMs)), stalls: stats.map(({ stalls }) => stalls) };
+    const figures = {
+      p50: percentile(apart, 0.5),
+      p95: percentile(apart, 0.95),
+      latencies: stats.map(({ latencyMs }) => Math.round(latencyMs)),
+      stalls: stats.map(({ stalls }) => stalls),
+    };
     report(`moment-${protocol}`, figures);
-    assert.deepEqual(stats.map((one) => one.targetMs), VIEWERS.map(() => targetMs));
+    assert.deepEqual(
+      stats.map((one) => one.targetMs),
+      VIEWERS.map(() => targetMs),
+    );
     // A busy machine adds latency, but never takes any away.
-    assert.ok(figures.latencies.every((latency) => latency > targetMs / 2), 'the players wait for the target');
+    assert.ok(
+      figures.latencies.every((latency) => latency > targetMs / 2),
+      'the players wait for the target',
+    );
     if (STRICT) assert.ok(figures.p95 <= SPREAD_MAX_MS, `${figures.p95} ms apart`);
   });
 }

@@ -25,24 +25,38 @@ function answerAds({ url }) {
   const at = fixture.ads.url;
   const track = (event) => `<Tracking event="${event}">${at}/seen/${event}</Tracking>`;
   if (url.startsWith('/vast')) {
-    return fixture.vast?.() ?? { body: `<VAST version="4.2"><Ad><Wrapper><Impression>${at}/seen/wrapper</Impression><VASTAdTagURI>${at}/inline</VASTAdTagURI></Wrapper></Ad></VAST>` };
+    return (
+      fixture.vast?.() ?? {
+        body: `<VAST version="4.2"><Ad><Wrapper><Impression>${at}/seen/wrapper</Impression><VASTAdTagURI>${at}/inline</VASTAdTagURI></Wrapper></Ad></VAST>`,
+      }
+    );
   }
   if (url === '/inline') {
-    return { body: `<VAST version="4.2"><Ad><InLine><Impression>${at}/seen/impression</Impression><Creatives><Creative><Linear><Duration>00:00:04</Duration>
+    return {
+      body: `<VAST version="4.2"><Ad><InLine><Impression>${at}/seen/impression</Impression><Creatives><Creative><Linear><Duration>00:00:04</Duration>
       <TrackingEvents>${['start', 'midpoint', 'complete'].map(track).join('')}</TrackingEvents><VideoClicks><ClickThrough>${at}/shop</ClickThrough></VideoClicks>
       <MediaFiles><MediaFile type="application/x-mpegURL">${at}/ad.m3u8</MediaFile><MediaFile type="video/mp4">${at}/ad.mp4</MediaFile></MediaFiles>
-      </Linear></Creative></Creatives></InLine></Ad></VAST>` };
+      </Linear></Creative></Creatives></InLine></Ad></VAST>`,
+    };
   }
   const file = folder + url.split('?')[0];
   return fs.existsSync(file) ? { type: 'application/octet-stream', body: fs.readFileSync(file) } : {};
 }
 
 before(async () => {
-  ffmpeg(`-f lavfi -i smptebars=size=256x144:rate=30 -f lavfi -i sine -t 4 -g 30 ${X264} -movflags +faststart ${folder}/ad.mp4`);
-  ffmpeg(`-i ${folder}/ad.mp4 -c copy -hls_time 1 -hls_playlist_type vod ${folder}/ad.m3u8 -frames:v 1 ${folder}/slate.png`);
+  ffmpeg(
+    `-f lavfi -i smptebars=size=256x144:rate=30 -f lavfi -i sine -t 4 -g 30 ${X264} -movflags +faststart ${folder}/ad.mp4`,
+  );
+  ffmpeg(
+    `-i ${folder}/ad.mp4 -c copy -hls_time 1 -hls_playlist_type vod ${folder}/ad.m3u8 -frames:v 1 ${folder}/slate.png`,
+  );
   [fixture.browser, fixture.players, fixture.ads] = await Promise.all([launch(), servePlayers(), serve(answerAds)]);
   const { url } = fixture.ads;
-  fixture.origin = await startNode('ads-origin', { env: { HEADWATER_ADS: `[{streams="ads/*",vast="${url}/vast?for=[STREAM]&max=[BREAKMAXDURATION]",slate="${url}/slate.png"}]` } });
+  fixture.origin = await startNode('ads-origin', {
+    env: {
+      HEADWATER_ADS: `[{streams="ads/*",vast="${url}/vast?for=[STREAM]&max=[BREAKMAXDURATION]",slate="${url}/slate.png"}]`,
+    },
+  });
   fixture.node = await startNode('ads-relay', { join: fixture.origin, relay: true });
 });
 after(async () => {
@@ -53,39 +67,81 @@ after(async () => {
 
 test('SCTE-35 arrives at a relay as date ranges and events, on its frame', async (t) => {
   // Frames 217 and 292 are keyframes out of turn, as an encoder makes them at splice points.
-  ffmpeg(`-f lavfi -i testsrc2=size=320x180:rate=30 -f lavfi -i sine -t 16 ${X264} -b:v 300k -g 60 -force_key_frames expr:eq(n,217)+eq(n,292) -muxrate 700k ${folder}/plain.ts`);
-  const times = ffmpeg(`-copyts -i ${folder}/plain.ts -map 0:v -c copy -f framecrc -`).split('\n').filter((line) => /^0,/.test(line)).map((line) => Number(line.split(',')[2]));
-  const [out, back] = [[217, 'True'], [292, 'False']].map(([frame, isOut]) => Buffer.from(python(`
+  ffmpeg(
+    `-f lavfi -i testsrc2=size=320x180:rate=30 -f lavfi -i sine -t 16 ${X264} -b:v 300k -g 60 -force_key_frames expr:eq(n,217)+eq(n,292) -muxrate 700k ${folder}/plain.ts`,
+  );
+  const times = ffmpeg(`-copyts -i ${folder}/plain.ts -map 0:v -c copy -f framecrc -`)
+    .split('\n')
+    .filter((line) => /^0,/.test(line))
+    .map((line) => Number(line.split(',')[2]));
+  const [out, back] = [
+    [217, 'True'],
+    [292, 'False'],
+  ].map(([frame, isOut]) =>
+    Buffer.from(
+      python(`
 from threefive import Cue, SpliceInsert
 cue, insert = Cue(), SpliceInsert()
 vars(insert).update(splice_event_id=77, splice_event_cancel_indicator=False, out_of_network_indicator=${isOut}, program_splice_flag=True,
   duration_flag=${isOut}, splice_immediate_flag=False, event_id_compliance_flag=True, time_specified_flag=True, pts_time=${times[frame] / 90_000},
   break_auto_return=True, break_duration=30.0, unique_program_id=1, avail_num=0, avails_expected=0)
 cue.command = insert
-print(cue.encode())`), 'base64'));
+print(cue.encode())`),
+      'base64',
+    ),
+  );
   const broken = Buffer.from(out).fill(0, 20, 24);
-  fs.writeFileSync(`${folder}/cues.ts`, addCues(fs.readFileSync(`${folder}/plain.ts`), [[0.15, broken], [0.2, out], [0.3, out], [0.4, back]]));
+  fs.writeFileSync(
+    `${folder}/cues.ts`,
+    addCues(fs.readFileSync(`${folder}/plain.ts`), [
+      [0.15, broken],
+      [0.2, out],
+      [0.3, out],
+      [0.4, back],
+    ]),
+  );
   const target = (stream) => `srt://127.0.0.1:${fixture.origin.ports.srt}?streamid=publish:${stream}`;
   const encoders = [
     // As it is, and as ffmpeg passes it on.
-    new Program('cues-sections', 'gst-launch-1.0', `-q filesrc location=${folder}/cues.ts ! tsparse set-timestamps=true alignment=7 ! srtsink uri=${target('cues/sections')}`.split(' ')),
-    new Program('cues-ffmpeg', 'ffmpeg', `-nostdin -re -copyts -i ${folder}/cues.ts -map 0 -c copy -muxdelay 0 -max_interleave_delta 100000 -f mpegts ${target('cues/ffmpeg')}`.split(' ')),
+    new Program(
+      'cues-sections',
+      'gst-launch-1.0',
+      `-q filesrc location=${folder}/cues.ts ! tsparse set-timestamps=true alignment=7 ! srtsink uri=${target('cues/sections')}`.split(
+        ' ',
+      ),
+    ),
+    new Program(
+      'cues-ffmpeg',
+      'ffmpeg',
+      `-nostdin -re -copyts -i ${folder}/cues.ts -map 0 -c copy -muxdelay 0 -max_interleave_delta 100000 -f mpegts ${target('cues/ffmpeg')}`.split(
+        ' ',
+      ),
+    ),
   ];
   t.after(() => Promise.all(encoders.map((one) => one.kill())));
-  await Promise.all(['cues/sections', 'cues/ffmpeg'].map(async (stream) => {
-    const playlist = await until(`the break of ${stream} is over`, async () => {
-      const text = await downloadText(`${fixture.node.url}/hls/${stream}/-/video/index.m3u8`);
-      return /SCTE35-IN[^]*#EXTINF:0\.5/.test(text) && text;
-    });
-    const ranges = [...playlist.matchAll(/DATERANGE:ID="([^"]+)",START-DATE="([^"]+)",[A-Z-]+=([\d.]+),SCTE35-\w+=0x(\w+)/g)];
-    assert.deepEqual(ranges.map(([, id, , seconds, hex]) => [id, Number(seconds).toFixed(3), hex.toLowerCase()]),
-      [[ranges[0][1], '30.000', out.toString('hex')], [ranges[0][1], '2.500', back.toString('hex')]]);
-    // The segment before the splice has 37 frames.
-    const [, date] = /#EXTINF:1\.233\d+,\n.*\n#EXT-X-PROGRAM-DATE-TIME:(.*)/.exec(playlist);
-    assert.ok(Math.abs(Date.parse(date) - Date.parse(ranges[0][2])) <= 1, `${date} and ${ranges[0][2]}`);
-    const manifest = await downloadText(`${fixture.node.url}/dash/${stream}/manifest.mpd`);
-    assert.ok(manifest.includes(`<Binary>${out.toString('base64')}</Binary>`), manifest);
-  }));
+  await Promise.all(
+    ['cues/sections', 'cues/ffmpeg'].map(async (stream) => {
+      const playlist = await until(`the break of ${stream} is over`, async () => {
+        const text = await downloadText(`${fixture.node.url}/hls/${stream}/-/video/index.m3u8`);
+        return /SCTE35-IN[^]*#EXTINF:0\.5/.test(text) && text;
+      });
+      const ranges = [
+        ...playlist.matchAll(/DATERANGE:ID="([^"]+)",START-DATE="([^"]+)",[A-Z-]+=([\d.]+),SCTE35-\w+=0x(\w+)/g),
+      ];
+      assert.deepEqual(
+        ranges.map(([, id, , seconds, hex]) => [id, Number(seconds).toFixed(3), hex.toLowerCase()]),
+        [
+          [ranges[0][1], '30.000', out.toString('hex')],
+          [ranges[0][1], '2.500', back.toString('hex')],
+        ],
+      );
+      // The segment before the splice has 37 frames.
+      const [, date] = /#EXTINF:1\.233\d+,\n.*\n#EXT-X-PROGRAM-DATE-TIME:(.*)/.exec(playlist);
+      assert.ok(Math.abs(Date.parse(date) - Date.parse(ranges[0][2])) <= 1, `${date} and ${ranges[0][2]}`);
+      const manifest = await downloadText(`${fixture.node.url}/dash/${stream}/manifest.mpd`);
+      assert.ok(manifest.includes(`<Binary>${out.toString('base64')}</Binary>`), manifest);
+    }),
+  );
   assert.match((await fixture.origin.api('/api/v1/streams/cues/sections')).warnings.join(), /SCTE-35 cue was ignored/);
 });
 
@@ -99,7 +155,10 @@ test('hls.js and the library play a break’s ad, and return to the live edge', 
   t.after(() => encoder.kill());
   await waitForFrames(library, 'whep');
   assert.equal(await slate.count(), 0);
-  await until('three segments', async () => (await downloadText(`${node.url}/hls/ads/show/-/video/index.m3u8`)).split('#EXTINF').length > 3);
+  await until(
+    'three segments',
+    async () => (await downloadText(`${node.url}/hls/ads/show/-/video/index.m3u8`)).split('#EXTINF').length > 3,
+  );
   const page = await openPlayer(fixture.browser, fixture.players, 'hls.js');
   t.after(() => page.context().close());
   await page.evaluate((url) => window.play('hls.js', url), `${node.url}/hls/ads/show/index.m3u8`);
@@ -115,16 +174,28 @@ test('hls.js and the library play a break’s ad, and return to the live edge', 
   await eventOf(library, 'ad', { event: 'firstQuartile' });
   await library.screenshot({ path: `${ROOT}/tests/out/ad.png` });
   await eventOf(library, 'ad', { event: 'end' });
-  const widths = () => page.evaluate(() => window.seen.sizes.map(([width]) => width).filter((width, at, all) => width && width !== all[at - 1]));
+  const widths = () =>
+    page.evaluate(() =>
+      window.seen.sizes.map(([width]) => width).filter((width, at, all) => width && width !== all[at - 1]),
+    );
   await until('hls.js has shown the ad and the stream', async () => (await widths()).join() === '320,256,320');
   const frames = await page.evaluate(() => window.seen.frames.length);
   await until('hls.js goes on', () => page.evaluate((known) => window.seen.frames.length > known + 45, frames));
-  const figures = { before, after: await behind(), library: await library.evaluate(() => window.playerOf().player.stats) };
+  const figures = {
+    before,
+    after: await behind(),
+    library: await library.evaluate(() => window.playerOf().player.stats),
+  };
   report('ad-break', figures);
   assert.equal(figures.library.reconnects, 0);
   if (STRICT) assert.ok(figures.after < before + 1000, `${figures.after} ms behind`);
-  assert.deepEqual(ads.requests.filter(({ url }) => url.startsWith('/seen/')).map(({ url }) => url.slice(6)).sort(),
-    ['complete', 'impression', 'midpoint', 'start', 'wrapper']);
+  assert.deepEqual(
+    ads.requests
+      .filter(({ url }) => url.startsWith('/seen/'))
+      .map(({ url }) => url.slice(6))
+      .sort(),
+    ['complete', 'impression', 'midpoint', 'start', 'wrapper'],
+  );
 
   // A slow or broken ad server leaves a break without ads.
   for (const vast of [() => new Promise(() => {}), () => ({ body: '<html>' }), () => ({ status: 500 })]) {
@@ -140,7 +211,13 @@ test('a product is shown beside the video', async (t) => {
   const { origin, node } = fixture;
   const route = '/api/v1/rooms/shop/show/-/product';
   assert.equal((await send(origin, 'PUT', route, { title: 'Lamp', url: 'javascript:alert(1)' })).status, 400);
-  await send(origin, 'PUT', route, { title: 'Desk lamp <b>', price: 4950, currency: 'EUR', url: `${fixture.ads.url}/shop`, image: `${fixture.ads.url}/slate.png` });
+  await send(origin, 'PUT', route, {
+    title: 'Desk lamp <b>',
+    price: 4950,
+    currency: 'EUR',
+    url: `${fixture.ads.url}/shop`,
+    image: `${fixture.ads.url}/slate.png`,
+  });
   const page = await open(fixture.browser, 'product', `${node.url}/examples/watch/shop/show`);
   t.after(() => page.context().close());
   await page.getByRole('link', { name: 'Buy Desk lamp <b>' }).waitFor();
@@ -153,35 +230,75 @@ test('a product is shown beside the video', async (t) => {
 test('a preview ends on time by WebRTC and by HTTP, and goes on after payment', async (t) => {
   const shop = `http://127.0.0.1:${await ports()}`;
   const node = await startNode('paywall', { env: { HEADWATER_AUTH__WEBHOOK: `${shop}/auth` } });
-  const server = new Program('paywall-example', process.execPath, [`${ROOT}/examples/paywall/server.mjs`], { PORT: new URL(shop).port,
-    STREAM_URL: `${node.url}/paid/show`, PREVIEW_SECONDS, PAYMENT_LINK: `${shop}/pay`, STRIPE_WEBHOOK_SECRET: 'whsec_test', PUBLISH_TOKEN: 'studio' });
+  const server = new Program('paywall-example', process.execPath, [`${ROOT}/examples/paywall/server.mjs`], {
+    PORT: new URL(shop).port,
+    STREAM_URL: `${node.url}/paid/show`,
+    PREVIEW_SECONDS,
+    PAYMENT_LINK: `${shop}/pay`,
+    STRIPE_WEBHOOK_SECRET: 'whsec_test',
+    PUBLISH_TOKEN: 'studio',
+  });
   t.after(() => Promise.all([server.kill(), node.kill()]));
   await until('the example serves', () => download(shop));
   const encoder = publishRtmp('paywall-show', node, 'paid/show?token=studio', SMALL);
   t.after(() => encoder.kill());
   await node.live('paid/show');
   const pay = (viewer, secret) => {
-    const [time, body] = [Math.floor(Date.now() / 1000), JSON.stringify({ type: 'checkout.session.completed', data: { object: { client_reference_id: viewer, payment_status: 'paid' } } })];
-    return fetch(`${shop}/stripe`, { method: 'POST', body, headers: { 'stripe-signature': `t=${time},v1=${createHmac('sha256', secret).update(`${time}.${body}`).digest('hex')}` } });
+    const [time, body] = [
+      Math.floor(Date.now() / 1000),
+      JSON.stringify({
+        type: 'checkout.session.completed',
+        data: { object: { client_reference_id: viewer, payment_status: 'paid' } },
+      }),
+    ];
+    return fetch(`${shop}/stripe`, {
+      method: 'POST',
+      body,
+      headers: {
+        'stripe-signature': `t=${time},v1=${createHmac('sha256', secret).update(`${time}.${body}`).digest('hex')}`,
+      },
+    });
   };
-  await Promise.all(['webrtc', 'http'].map(async (protocol) => {
-    const [, token] = /token="([^"]+)"/.exec(await downloadText(shop));
-    const began = Date.now();
-    const [pass] = /-\/~[^/]+/.exec(await until('a playlist', () => downloadText(`${node.url}/hls/paid/show/index.m3u8?token=${token}`)));
-    const page = await openSite({ ...fixture, node }, `paywall-${protocol}`, { src: `${node.url}/paid/show`, token, protocol });
-    t.after(() => page.context().close());
-    await eventOf(page, 'state', { state: 'locked', message: 'Your preview has ended. Get a ticket for the whole show.' }, (PREVIEW_SECONDS + 20) * 1000);
-    const frames = await page.evaluate(() => window.seen.frames);
-    const endedMs = frames.at(-1)[0] - began;
-    report(`preview-${protocol}`, { endedMs });
-    if (STRICT) assert.ok(Math.abs(endedMs - PREVIEW_SECONDS * 1000) < 1500, `${endedMs} ms`);
-    await until('the node ends it too', async () => (await fetch(`${node.url}/hls/paid/show/${pass}/video/index.m3u8`)).status === 401, 5000);
-    assert.equal(await page.getByRole('link', { name: 'Continue watching' }).getAttribute('href'), `${shop}/pay?client_reference_id=${token}`);
-    await page.screenshot({ path: `${ROOT}/tests/out/paywall.png` });
-    assert.equal((await pay(token, 'forged')).status, 400);
-    assert.equal(await page.evaluate(() => window.seen.frames.length), frames.length);
-    assert.equal((await pay(token, 'whsec_test')).status, 200);
-    await until(`${protocol} goes on`, () => page.evaluate((known) => window.seen.frames.length > known + 30, frames.length));
-    assert.equal(await page.evaluate(() => window.playerOf().player.stats.protocol), protocol);
-  }));
+  await Promise.all(
+    ['webrtc', 'http'].map(async (protocol) => {
+      const [, token] = /token="([^"]+)"/.exec(await downloadText(shop));
+      const began = Date.now();
+      const [pass] = /-\/~[^/]+/.exec(
+        await until('a playlist', () => downloadText(`${node.url}/hls/paid/show/index.m3u8?token=${token}`)),
+      );
+      const page = await openSite({ ...fixture, node }, `paywall-${protocol}`, {
+        src: `${node.url}/paid/show`,
+        token,
+        protocol,
+      });
+      t.after(() => page.context().close());
+      await eventOf(
+        page,
+        'state',
+        { state: 'locked', message: 'Your preview has ended. Get a ticket for the whole show.' },
+        (PREVIEW_SECONDS + 20) * 1000,
+      );
+      const frames = await page.evaluate(() => window.seen.frames);
+      const endedMs = frames.at(-1)[0] - began;
+      report(`preview-${protocol}`, { endedMs });
+      if (STRICT) assert.ok(Math.abs(endedMs - PREVIEW_SECONDS * 1000) < 1500, `${endedMs} ms`);
+      await until(
+        'the node ends it too',
+        async () => (await fetch(`${node.url}/hls/paid/show/${pass}/video/index.m3u8`)).status === 401,
+        5000,
+      );
+      assert.equal(
+        await page.getByRole('link', { name: 'Continue watching' }).getAttribute('href'),
+        `${shop}/pay?client_reference_id=${token}`,
+      );
+      await page.screenshot({ path: `${ROOT}/tests/out/paywall.png` });
+      assert.equal((await pay(token, 'forged')).status, 400);
+      assert.equal(await page.evaluate(() => window.seen.frames.length), frames.length);
+      assert.equal((await pay(token, 'whsec_test')).status, 200);
+      await until(`${protocol} goes on`, () =>
+        page.evaluate((known) => window.seen.frames.length > known + 30, frames.length),
+      );
+      assert.equal(await page.evaluate(() => window.playerOf().player.stats.protocol), protocol);
+    }),
+  );
 });

@@ -7,25 +7,62 @@ import { loopInPage, servePages } from '../lib/pages.mjs';
 import { percentile, report, until } from '../lib/wait.mjs';
 
 const STREAMS = [
-  { name: 'demo', state: 'live', since: '2026-01-01T00:00:00Z', viewers: 3, hls_viewers: 4, warnings: [],
-    publisher: { protocol: 'demo' }, tracks: [{ name: 'video', kind: 'video', codec: 'h264',
-      resolution: { width: 640, height: 360 }, bitrate: 900_000 }] },
-  { name: 'auction/lot-7', state: 'waiting', since: '2026-01-01T00:00:00Z', viewers: 1, tracks: [],
-    publisher: null, warnings: ['WebRTC cannot carry B-frames: encode without them.'] },
+  {
+    name: 'demo',
+    state: 'live',
+    since: '2026-01-01T00:00:00Z',
+    viewers: 3,
+    hls_viewers: 4,
+    warnings: [],
+    publisher: { protocol: 'demo' },
+    tracks: [
+      { name: 'video', kind: 'video', codec: 'h264', resolution: { width: 640, height: 360 }, bitrate: 900_000 },
+    ],
+  },
+  {
+    name: 'auction/lot-7',
+    state: 'waiting',
+    since: '2026-01-01T00:00:00Z',
+    viewers: 1,
+    tracks: [],
+    publisher: null,
+    warnings: ['WebRTC cannot carry B-frames: encode without them.'],
+  },
 ];
 const nodeOf = (id, name, region, parent, second, place, children, reason) => ({
-  id, name, region, parent, second, place, children, reason, role: 'relay', state: id === 6 ? 'draining' : 'up',
+  id,
+  name,
+  region,
+  parent,
+  second,
+  place,
+  children,
+  reason,
+  role: 'relay',
+  state: id === 6 ? 'draining' : 'up',
   depth: 0,
-  coming: { 1: { parent: null, bytes: 1000, delay_ms: 3.1 }, 3: { parent: 1, bytes: 1000, delay_ms: 40.2 }, 4: { parent: 3, bytes: 1000, delay_ms: 42.1 },
-    5: { parent: 2, bytes: 1000, delay_ms: null } }[id] ?? null,
+  coming:
+    {
+      1: { parent: null, bytes: 1000, delay_ms: 3.1 },
+      3: { parent: 1, bytes: 1000, delay_ms: 40.2 },
+      4: { parent: 3, bytes: 1000, delay_ms: 42.1 },
+      5: { parent: 2, bytes: 1000, delay_ms: null },
+    }[id] ?? null,
 });
 const TREE = {
-  stream: 'demo', this: 3, owner: 1, epoch: 4, gateways: 2, max_children: 32, depth: 2,
+  stream: 'demo',
+  this: 3,
+  owner: 1,
+  epoch: 4,
+  gateways: 2,
+  max_children: 32,
+  depth: 2,
   nodes: [
     nodeOf(1, 'origin-1', 'eu-west', null, null, 'owner', 2, 'owns it'),
     nodeOf(3, 'relay-1', 'us-east', 1, 2, 'gateway', 10, 'gateway 1 of its region'),
     ...[4, 5, 6, 7, 8, 9, 10, 11, 12, 13].map((id) =>
-      nodeOf(id, `relay-${id - 2}`, 'us-east', 3, 1, 'member', 0, 'from a gateway of its region')),
+      nodeOf(id, `relay-${id - 2}`, 'us-east', 3, 1, 'member', 0, 'from a gateway of its region'),
+    ),
     nodeOf(2, 'origin-2', 'eu-west', 1, null, 'near', 0, "in the owner's region"),
   ],
 };
@@ -50,8 +87,10 @@ test('the overview lists live streams and links to them', async () => {
   await page.getByText('1 live').waitFor();
   const names = await page.locator('.stream .name').allTextContents();
   assert.deepEqual(names, ['auction/lot-7', 'demo']);
-  assert.equal(await page.locator('.stream', { hasText: 'demo' }).locator('.tag').last().textContent(),
-    'H.264 640×360 900 kb/s');
+  assert.equal(
+    await page.locator('.stream', { hasText: 'demo' }).locator('.tag').last().textContent(),
+    'H.264 640×360 900 kb/s',
+  );
   await page.getByText('WebRTC cannot carry B-frames').waitFor();
   await page.getByText('7 viewers').waitFor();
   await page.getByText('srt://127.0.0.1:7001').waitFor();
@@ -70,7 +109,10 @@ test('the overview lists live streams and links to them', async () => {
 });
 
 test("a stream's tree shows its owner, gateways and other nodes, also on a phone", async () => {
-  for (const viewport of [{ width: 1200, height: 900 }, { width: 360, height: 740 }]) {
+  for (const viewport of [
+    { width: 1200, height: 900 },
+    { width: 360, height: 740 },
+  ]) {
     const page = await open(browser, `tree-${viewport.width}`, pages.url, { viewport });
     await page.locator('[data-tree="demo"]').click();
     await page.getByText('13 nodes, 2 hops at most.').waitFor();
@@ -78,15 +120,17 @@ test("a stream's tree shows its owner, gateways and other nodes, also on a phone
     const names = await diagram.locator('text').allTextContents();
     assert.equal(names.length, 10, `long lists are collapsed: ${names}`);
     assert.match(names[0], /origin-1.*eu-west/);
-    assert.match(names.find((name) => name.includes('relay-4')), /draining/);
+    assert.match(
+      names.find((name) => name.includes('relay-4')),
+      /draining/,
+    );
     assert.equal(names[8], 'and 4 more');
     assert.match(names[0], /(?<!\d)3 ms behind the camera/);
     assert.match(names[1], /37 ms on this hop · 40 ms behind the camera/);
     assert.match(names[2], /2 ms on this hop · 42 ms behind the camera/);
     assert.match(names[3], /now from origin-2/);
     assert.equal(await diagram.locator('.owner').count(), 1);
-    assert.equal(await diagram.locator('.gateway title').textContent(),
-      'gateway 1 of its region; fallback: origin-2');
+    assert.equal(await diagram.locator('.gateway title').textContent(), 'gateway 1 of its region; fallback: origin-2');
     const wide = await page.evaluate(() => document.documentElement.scrollWidth - window.innerWidth);
     assert.ok(wide <= 0, `the page is ${wide} pixels too wide`);
     await page.getByRole('button', { name: 'Close' }).click();
@@ -121,15 +165,19 @@ test('a player waits for a stream that is not live, and says so', async () => {
 });
 
 test('the publisher page reads its settings from the URL and shows a refusal', async () => {
-  const address = `${pages.url}/publish/x?source=pattern&codec=VP9&width=320&height=180&fps=25`
-    + '&bitrate=300000&autostart=1';
+  const address =
+    `${pages.url}/publish/x?source=pattern&codec=VP9&width=320&height=180&fps=25` + '&bitrate=300000&autostart=1';
   const page = await open(browser, 'refused', address);
   await page.getByText('The stream is not live').or(page.getByText('Stream not found')).first().waitFor();
   assert.equal(await page.locator('#codec').inputValue(), 'VP9');
   assert.equal(await page.locator('#size').inputValue(), '320x180');
   assert.equal(await page.locator('#fps').inputValue(), '25');
-  const size = await until('the preview has a frame', () => page.evaluate(
-    () => { const { videoWidth: w, videoHeight: h } = document.querySelector('video'); return w && [w, h]; }));
+  const size = await until('the preview has a frame', () =>
+    page.evaluate(() => {
+      const { videoWidth: w, videoHeight: h } = document.querySelector('video');
+      return w && [w, h];
+    }),
+  );
   assert.deepEqual(size, [320, 180]);
   await page.getByRole('button', { name: 'Stop' }).click();
   await page.getByText('Off air').waitFor();
@@ -139,8 +187,9 @@ test('the publisher page reads its settings from the URL and shows a refusal', a
 
 for (const codec of ['H264', 'VP8', 'VP9', 'AV1']) {
   test(`the latency of ${codec} is read from the clock code of a loop in the browser`, async () => {
-    const page = await open(browser, `loop-${codec}`,
-      `${pages.url}/play/loop?hls=0&log=1&codec=${codec}`, { before: loopInPage });
+    const page = await open(browser, `loop-${codec}`, `${pages.url}/play/loop?hls=0&log=1&codec=${codec}`, {
+      before: loopInPage,
+    });
     const { stats } = await waitForFrames(page, 'whep', { frames: 60 });
     assert.equal(stats.width, 640, 'the video keeps its size');
     assert.equal(stats.codec, codec);
@@ -170,7 +219,9 @@ test('when the browser blocks autoplay, the player waits for a click', async () 
   const ask = page.getByRole('button', { name: 'Start playing' });
   await page.getByText('blocks autoplay').waitFor();
   assert.equal((await read(page, 'whep')).code, 'autoplay-blocked');
-  await page.evaluate(() => { window.asked = true; });
+  await page.evaluate(() => {
+    window.asked = true;
+  });
   await ask.click();
   await waitForFrames(page, 'whep', { frames: 10 });
   await ask.waitFor({ state: 'hidden' });
@@ -185,13 +236,15 @@ test('when the browser blocks autoplay, the player waits for a click', async () 
 
 test('STUN and TURN servers are taken from the links of an answer', async () => {
   const page = await open(browser, 'links', `${pages.url}/play/loop?hls=0&whep=0`);
-  const read = (link) => page.evaluate(async (text) => {
-    const { iceServersOf } = await import('/assets/sdk/session.js');
-    return iceServersOf(text);
-  }, link);
+  const read = (link) =>
+    page.evaluate(async (text) => {
+      const { iceServersOf } = await import('/assets/sdk/session.js');
+      return iceServersOf(text);
+    }, link);
   assert.deepEqual(await read(null), []);
-  const link = '<stun:s.example:3478>; rel="ice-server", </whep/a/-/1/events>; rel="urn:x"; events="active", '
-    + '<turn:t.example?transport=udp>; rel="ice-server"; username="u"; credential="c, d"; credential-type="password"';
+  const link =
+    '<stun:s.example:3478>; rel="ice-server", </whep/a/-/1/events>; rel="urn:x"; events="active", ' +
+    '<turn:t.example?transport=udp>; rel="ice-server"; username="u"; credential="c, d"; credential-type="password"';
   assert.deepEqual(await read(link), [
     { urls: 'stun:s.example:3478' },
     { urls: 'turn:t.example?transport=udp', username: 'u', credential: 'c, d' },

@@ -21,20 +21,34 @@ const folder = scratchFolder();
 function answerCpix({ body }) {
   const secret = `<cpix:Data><pskc:Secret><pskc:PlainValue>${Buffer.from(KEY, 'hex').toString('base64')}</pskc:PlainValue></pskc:Secret></cpix:Data>`;
   const fairPlay = Buffer.from('#EXT-X-KEY:METHOD=SAMPLE-AES,URI="skd://vendor.test/42"').toString('base64');
-  return fixture.keyAnswer ?? { body: body.replace(/(<cpix:ContentKey [^>]*)\/>/, `$1>${secret}</cpix:ContentKey>`)
-    .replace(/(systemId="94ce[^>]*><cpix:HLSSignalingData playlist="media")\/>/, `$1>${fairPlay}</cpix:HLSSignalingData>`) };
+  return (
+    fixture.keyAnswer ?? {
+      body: body
+        .replace(/(<cpix:ContentKey [^>]*)\/>/, `$1>${secret}</cpix:ContentKey>`)
+        .replace(
+          /(systemId="94ce[^>]*><cpix:HLSSignalingData playlist="media")\/>/,
+          `$1>${fairPlay}</cpix:HLSSignalingData>`,
+        ),
+    }
+  );
 }
 
 before(async () => {
   [fixture.browser, fixture.players, fixture.keys] = await Promise.all([launch(), servePlayers(), serve(answerCpix)]);
-  fixture.access = await serve(({ body }) => ({ status: JSON.parse(body).action === 'publish' || JSON.parse(body).token === 'paid' ? 200 : 403 }));
-  const rules = ['cbcs', 'cenc'].flatMap((scheme) => [`{streams="rotating/${scheme}",scheme="${scheme}",rotate="5s"}`,
-    `{streams="static/${scheme}",scheme="${scheme}",keys="static:${KEY_ID}:${KEY}"}`]);
-  fixture.origin = await startNode('protect-origin', { env: {
-    HEADWATER_DRM: `[${rules},{streams="vendor/*",keys="cpix:${fixture.keys.url}",headers=["x-api-key: 7"]},{streams="paid/*"}]`,
-    HEADWATER_AUTH__WEBHOOK: fixture.access.url,
-    HEADWATER_AUTH__RULES: '[{streams=["rotating/*","static/*","vendor/*","clear/*"],play="anyone"}]',
-  } });
+  fixture.access = await serve(({ body }) => ({
+    status: JSON.parse(body).action === 'publish' || JSON.parse(body).token === 'paid' ? 200 : 403,
+  }));
+  const rules = ['cbcs', 'cenc'].flatMap((scheme) => [
+    `{streams="rotating/${scheme}",scheme="${scheme}",rotate="5s"}`,
+    `{streams="static/${scheme}",scheme="${scheme}",keys="static:${KEY_ID}:${KEY}"}`,
+  ]);
+  fixture.origin = await startNode('protect-origin', {
+    env: {
+      HEADWATER_DRM: `[${rules},{streams="vendor/*",keys="cpix:${fixture.keys.url}",headers=["x-api-key: 7"]},{streams="paid/*"}]`,
+      HEADWATER_AUTH__WEBHOOK: fixture.access.url,
+      HEADWATER_AUTH__RULES: '[{streams=["rotating/*","static/*","vendor/*","clear/*"],play="anyone"}]',
+    },
+  });
   // It has no [[drm]] of its own.
   fixture.node = await startNode('protect-relay', { join: fixture.origin, relay: true });
 });
@@ -53,7 +67,9 @@ async function publish(t, stream, options = SMALL) {
 /** A rendition's init section and first complete segment, as one file. */
 async function firstSegment(node, stream, rendition) {
   const base = `${node.url}/hls/${stream}/-/${rendition}/`;
-  const names = await until('a segment', async () => /MAP:URI="([^"]+)"[^]*?\n(\d+\.m4s)/.exec(await downloadText(`${base}index.m3u8`))?.slice(1));
+  const names = await until('a segment', async () =>
+    /MAP:URI="([^"]+)"[^]*?\n(\d+\.m4s)/.exec(await downloadText(`${base}index.m3u8`))?.slice(1),
+  );
   return Buffer.concat(await Promise.all(names.map((name) => download(base + name))));
 }
 
@@ -62,49 +78,85 @@ for (const scheme of ['cbcs', 'cenc']) {
     const stream = `rotating/${scheme}`;
     await publish(t, stream);
     const { url } = fixture.node;
-    await until('three segments', async () => (await downloadText(`${url}/hls/${stream}/-/video/index.m3u8`)).split('#EXTINF').length > 3);
+    await until(
+      'three segments',
+      async () => (await downloadText(`${url}/hls/${stream}/-/video/index.m3u8`)).split('#EXTINF').length > 3,
+    );
     const licences = `${url}/drm/clearkey`;
     const watch = async (name, address) => {
       const page = await openPlayer(fixture.browser, fixture.players, name);
       t.after(() => page.context().close());
       const keys = new Set();
-      page.on('request', (request) => { if (request.url() === licences && request.postData()) keys.add(request.postDataJSON().kids[0]); });
-      await page.evaluate(([player, source, licenseUrl]) => {
-        const generateRequest = (type, data, { decryptdata }) => ({ initDataType: 'webm', initData: decryptdata.keyId });
-        window.hlsConfig = { emeEnabled: true, drmSystems: { 'org.w3.clearkey': { licenseUrl, generateRequest } } };
-        window.shakaConfig = { drm: { servers: { 'org.w3.clearkey': licenseUrl } }, manifest: { ignoreDrmInfo: source.endsWith('m3u8') } };
-        return window.play(player, source);
-      }, [name, address, licences]);
-      await until(`${name} plays ${address} for two periods`, async () => {
-        const counts = await page.evaluate(() => window.counts());
-        if (counts.video < 330 || !counts.audio || keys.size < 3) throw new Error(JSON.stringify({ ...counts, keys: keys.size }));
-        return true;
-      }, 40_000);
+      page.on('request', (request) => {
+        if (request.url() === licences && request.postData()) keys.add(request.postDataJSON().kids[0]);
+      });
+      await page.evaluate(
+        ([player, source, licenseUrl]) => {
+          const generateRequest = (type, data, { decryptdata }) => ({
+            initDataType: 'webm',
+            initData: decryptdata.keyId,
+          });
+          window.hlsConfig = { emeEnabled: true, drmSystems: { 'org.w3.clearkey': { licenseUrl, generateRequest } } };
+          window.shakaConfig = {
+            drm: { servers: { 'org.w3.clearkey': licenseUrl } },
+            manifest: { ignoreDrmInfo: source.endsWith('m3u8') },
+          };
+          return window.play(player, source);
+        },
+        [name, address, licences],
+      );
+      await until(
+        `${name} plays ${address} for two periods`,
+        async () => {
+          const counts = await page.evaluate(() => window.counts());
+          if (counts.video < 330 || !counts.audio || keys.size < 3)
+            throw new Error(JSON.stringify({ ...counts, keys: keys.size }));
+          return true;
+        },
+        40_000,
+      );
       // Leaves the CPU to the library, whose frames are counted next.
       await page.close();
     };
     const page = await openSite(fixture, scheme, { src: `${url}/${stream}` });
     t.after(() => page.context().close());
-    await Promise.all([watch('hls.js', `${url}/hls/${stream}/index.m3u8`), watch('shaka', `${url}/dash/${stream}/manifest.mpd`),
-      watch('shaka', `${url}/hls/${stream}/index.m3u8`)]);
+    await Promise.all([
+      watch('hls.js', `${url}/hls/${stream}/index.m3u8`),
+      watch('shaka', `${url}/dash/${stream}/manifest.mpd`),
+      watch('shaka', `${url}/hls/${stream}/index.m3u8`),
+    ]);
     const { stats } = await waitForFrames(page, 'whep', { frames: 330 });
     assert.deepEqual([stats.protocol, stats.reconnects], ['http', 0]);
-    assert.ok(await page.evaluate(() => window.playerOf().video.webkitAudioDecodedByteCount) > 0);
+    assert.ok((await page.evaluate(() => window.playerOf().video.webkitAudioDecodedByteCount)) > 0);
   });
 
   test(`ffmpeg decodes ${scheme} with its key alone, and every node has the same bytes`, async (t) => {
     // Without threads, both encoders make the same frames.
     const options = { ...SMALL, more: [...SMALL.more, '-threads', '1', '-slices', '3'] };
     await Promise.all([`static/${scheme}`, `clear/${scheme}`].map((stream) => publish(t, stream, options)));
-    for (const [rendition, map] of [['video', '0:v'], ['audio', '0:a']]) {
-      const [relayed, encrypted, clear] = await Promise.all([[fixture.node, 'static'], [fixture.origin, 'static'], [fixture.origin, 'clear']]
-        .map(([node, kind]) => firstSegment(node, `${kind}/${scheme}`, rendition)));
+    for (const [rendition, map] of [
+      ['video', '0:v'],
+      ['audio', '0:a'],
+    ]) {
+      const [relayed, encrypted, clear] = await Promise.all(
+        [
+          [fixture.node, 'static'],
+          [fixture.origin, 'static'],
+          [fixture.origin, 'clear'],
+        ].map(([node, kind]) => firstSegment(node, `${kind}/${scheme}`, rendition)),
+      );
       assert.ok(relayed.equals(encrypted));
-      assert.ok(encrypted.includes(Buffer.from(`1077efecc0b24d02ace33c1e52e2fb4b00000001${KEY_ID}`, 'hex')), 'the common pssh');
+      assert.ok(
+        encrypted.includes(Buffer.from(`1077efecc0b24d02ace33c1e52e2fb4b00000001${KEY_ID}`, 'hex')),
+        'the common pssh',
+      );
       const decoded = (bytes, key) => {
         fs.writeFileSync(`${folder}/segment.mp4`, bytes);
         try {
-          return checksums(`${key ? `-decryption_key ${key} ` : ''}-i ${folder}/segment.mp4`, { map, program: STATIC_FFMPEG });
+          return checksums(`${key ? `-decryption_key ${key} ` : ''}-i ${folder}/segment.mp4`, {
+            map,
+            program: STATIC_FFMPEG,
+          });
         } catch {
           return [];
         }
@@ -112,7 +164,11 @@ for (const scheme of ['cbcs', 'cenc']) {
       const original = decoded(clear);
       assert.ok(original.length >= 30);
       assert.deepEqual(decoded(encrypted, KEY), original);
-      for (const wrong of [null, KEY_ID]) assert.deepEqual(decoded(encrypted, wrong).filter((sum) => original.includes(sum)), []);
+      for (const wrong of [null, KEY_ID])
+        assert.deepEqual(
+          decoded(encrypted, wrong).filter((sum) => original.includes(sum)),
+          [],
+        );
     }
   });
 }
@@ -120,21 +176,44 @@ for (const scheme of ['cbcs', 'cenc']) {
 test('only a viewer who may play gets a licence, and no one gets the stream in the clear', async (t) => {
   const { node } = fixture;
   await publish(t, 'paid/show');
-  const playlist = await until('a playlist', () => downloadText(`${node.url}/hls/paid/show/-/video/index.m3u8?token=paid`));
-  const kids = [Buffer.from(/KEYID=0x(\w+),KEYFORMAT="org.w3.clearkey"/.exec(playlist)[1], 'hex').toString('base64url')];
-  const statuses = await Promise.all([['?token=paid', { kids }], ['?token=other', { kids }], ['', { kids }], ['?token=paid', { kids: ['A'.repeat(22)] }], ['', {}]]
-    .map(async ([query, body]) => (await send(node, 'POST', `/drm/clearkey${query}`, body)).status));
+  const playlist = await until('a playlist', () =>
+    downloadText(`${node.url}/hls/paid/show/-/video/index.m3u8?token=paid`),
+  );
+  const kids = [
+    Buffer.from(/KEYID=0x(\w+),KEYFORMAT="org.w3.clearkey"/.exec(playlist)[1], 'hex').toString('base64url'),
+  ];
+  const statuses = await Promise.all(
+    [
+      ['?token=paid', { kids }],
+      ['?token=other', { kids }],
+      ['', { kids }],
+      ['?token=paid', { kids: ['A'.repeat(22)] }],
+      ['', {}],
+    ].map(async ([query, body]) => (await send(node, 'POST', `/drm/clearkey${query}`, body)).status),
+  );
   assert.deepEqual(statuses, [200, 403, 401, 404, 400]);
-  const whep = await fetch(`${node.url}/whep/paid/show?token=paid`, { method: 'POST', headers: { 'content-type': 'application/sdp' }, body: 'v=0' });
+  const whep = await fetch(`${node.url}/whep/paid/show?token=paid`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/sdp' },
+    body: 'v=0',
+  });
   assert.deepEqual([whep.status, (await whep.json()).type], [403, 'stream-protected']);
-  const thumbnail = await fetch(`${node.url}/api/v1/streams/paid/show/-/thumbnail.jpg?token=paid`, { headers: { 'x-forwarded-for': '192.0.2.1' } });
+  const thumbnail = await fetch(`${node.url}/api/v1/streams/paid/show/-/thumbnail.jpg?token=paid`, {
+    headers: { 'x-forwarded-for': '192.0.2.1' },
+  });
   assert.equal(thumbnail.status, 403);
 
   const refusing = await serve(() => ({ status: 403 }));
   t.after(() => refusing.stop());
-  const page = await openSite(fixture, 'unlicensed', { src: `${node.url}/paid/show`, token: 'paid' },
-    { before: `new MutationObserver(() => { const player = document.querySelector('headwater-player'); if (player && !player.drm) player.drm = { 'org.w3.clearkey': '${refusing.url}' }; })
-      .observe(document, { childList: true, subtree: true })` });
+  const page = await openSite(
+    fixture,
+    'unlicensed',
+    { src: `${node.url}/paid/show`, token: 'paid' },
+    {
+      before: `new MutationObserver(() => { const player = document.querySelector('headwater-player'); if (player && !player.drm) player.drm = { 'org.w3.clearkey': '${refusing.url}' }; })
+      .observe(document, { childList: true, subtree: true })`,
+    },
+  );
   t.after(() => page.context().close());
   await eventOf(page, 'error', { code: 'no-licence' });
   assert.deepEqual(await page.evaluate(() => window.seen.frames), []);
@@ -145,7 +224,10 @@ test('a stream waits for its key server, and then signals the vendors’ systems
   fixture.keyAnswer = { status: 503 };
   await publish(t, 'vendor/show');
   const short = `<CPIX><ContentKey kid="${KEY_ID}"><PlainValue>AAAA</PlainValue></ContentKey></CPIX>`;
-  for (const [answer, cause] of [[{ status: 503 }, /answers 503/], [{ body: short }, /other than 16 bytes/]]) {
+  for (const [answer, cause] of [
+    [{ status: 503 }, /answers 503/],
+    [{ body: short }, /other than 16 bytes/],
+  ]) {
     fixture.keyAnswer = answer;
     await until(`the refusal ${cause}`, async () => {
       const { type, detail } = await (await fetch(index)).json();
@@ -155,26 +237,37 @@ test('a stream waits for its key server, and then signals the vendors’ systems
   fixture.keyAnswer = null;
   await until('the stream starts', () => download(index));
   const playlist = await downloadText(index.replace('index', '-/video/index'));
-  assert.deepEqual([...playlist.matchAll(/KEYFORMAT="([^"]+)"/g)].map(([, format]) => format),
-    ['urn:uuid:edef8ba9-79d6-4ace-a3c8-27dcd51d21ed', 'com.microsoft.playready', 'com.apple.streamingkeydelivery']);
+  assert.deepEqual(
+    [...playlist.matchAll(/KEYFORMAT="([^"]+)"/g)].map(([, format]) => format),
+    ['urn:uuid:edef8ba9-79d6-4ace-a3c8-27dcd51d21ed', 'com.microsoft.playready', 'com.apple.streamingkeydelivery'],
+  );
   assert.match(playlist, /URI="skd:\/\/vendor.test\/42"/);
   const [, id] = /KEYID=0x(\w+)/.exec(playlist);
   // hls.js reads the key's id out of PlayReady's own data.
   const page = await openPlayer(fixture.browser, fixture.players, 'hls.js');
   t.after(() => page.context().close());
-  const read = await page.evaluate((address) => new Promise((resolve) => {
-    const hls = new window.Hls({ emeEnabled: true });
-    hls.once('hlsLevelLoaded', (_, { details }) => {
-      const key = details.fragments[0].levelkeys['com.microsoft.playready'];
-      key.keyId = null;
-      resolve([...key.getDecryptData(0, {}).keyId]);
-    });
-    hls.loadSource(address);
-  }), index);
+  const read = await page.evaluate(
+    (address) =>
+      new Promise((resolve) => {
+        const hls = new window.Hls({ emeEnabled: true });
+        hls.once('hlsLevelLoaded', (_, { details }) => {
+          const key = details.fragments[0].levelkeys['com.microsoft.playready'];
+          key.keyId = null;
+          resolve([...key.getDecryptData(0, {}).keyId]);
+        });
+        hls.loadSource(address);
+      }),
+    index,
+  );
   assert.equal(Buffer.from(read).toString('hex').toUpperCase(), id);
   const manifest = await downloadText(`${fixture.node.url}/dash/vendor/show/manifest.mpd`);
   assert.match(manifest, /value="cbcs" cenc:default_KID[^]*urn:uuid:edef8ba9[^]*urn:uuid:9a04f079/);
-  assert.deepEqual(['x-speke-version', 'x-api-key'].map((name) => fixture.keys.requests[0].headers[name]), ['2.0', '7']);
-  const licence = await send(fixture.node, 'POST', '/drm/clearkey', { kids: [Buffer.from(id, 'hex').toString('base64url')] });
+  assert.deepEqual(
+    ['x-speke-version', 'x-api-key'].map((name) => fixture.keys.requests[0].headers[name]),
+    ['2.0', '7'],
+  );
+  const licence = await send(fixture.node, 'POST', '/drm/clearkey', {
+    kids: [Buffer.from(id, 'hex').toString('base64url')],
+  });
   assert.equal(licence.status, 404, 'a vendor’s key is never given out');
 });

@@ -34,10 +34,11 @@ after(async () => {
   for (const node of [...nodes, ...replacing, unreachable]) await node?.kill();
 });
 
-const publisherOf = (page) => page.evaluate(() => {
-  const { phase, message } = window.headwater.publisher;
-  return { phase, message };
-});
+const publisherOf = (page) =>
+  page.evaluate(() => {
+    const { phase, message } = window.headwater.publisher;
+    return { phase, message };
+  });
 
 test('a page reconnects to another node when its own dies, but not after it was kicked', async () => {
   const [first, second, third] = nodes;
@@ -52,7 +53,10 @@ test('a page reconnects to another node when its own dies, but not after it was 
     const { publisher } = await node.api(`/api/v1/streams/${STREAM}`).catch(() => ({}));
     return publisher && { node, session: publisher.id };
   };
-  const found = await until('another node has the stream', async () => await publishedAt(first) ?? publishedAt(third));
+  const found = await until(
+    'another node has the stream',
+    async () => (await publishedAt(first)) ?? publishedAt(third),
+  );
   await until('the page is live again', live);
 
   const { node, session } = found;
@@ -70,7 +74,7 @@ test('a page stops at once when another takes over its stream, on any node', asy
   for (const node of [replacing[0], replacing[0], replacing[1]]) {
     const page = await open(browser, 'publisher-next', `${node.url}/publish/a?${QUERY}`);
     pages.push(page);
-    await until('the page is live', async () => await phase(page) === 'live');
+    await until('the page is live', async () => (await phase(page)) === 'live');
     await node.live('a');
     if (pages.length === 1) {
       // As behind a proxy that blocks the status: the session's own response must be enough.
@@ -78,7 +82,7 @@ test('a page stops at once when another takes over its stream, on any node', asy
       continue;
     }
     const last = pages.at(-2);
-    await until('the previous page has stopped', async () => await phase(last) === 'failed', TAKEOVER_MS);
+    await until('the previous page has stopped', async () => (await phase(last)) === 'failed', TAKEOVER_MS);
     await sleep(RECONNECT_MS);
     const message = 'Someone else has taken the stream over.';
     assert.deepEqual(await publisherOf(last), { phase: 'failed', message });
@@ -91,7 +95,7 @@ test('a page whose answer was lost does not mistake its own session for a takeov
   const [node] = replacing;
   const page = await open(browser, 'publisher-lost', `${node.url}/publish/lost?${QUERY}`);
   const phase = async () => (await publisherOf(page)).phase;
-  await until('the page is live', async () => await phase() === 'live');
+  await until('the page is live', async () => (await phase()) === 'live');
   await node.live('lost');
   let lost = 0;
   await page.route('**/whip/lost', async (route) => {
@@ -104,7 +108,7 @@ test('a page whose answer was lost does not mistake its own session for a takeov
   await until('an answer is lost', () => lost === 1);
   await until('the page is live again', async () => {
     assert.notEqual(await phase(), 'failed');
-    return await phase() === 'live';
+    return (await phase()) === 'live';
   });
   await page.context().close();
 });

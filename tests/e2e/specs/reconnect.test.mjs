@@ -32,7 +32,10 @@ function reconnecting({ keep, node }, publish) {
   };
 }
 
-for (const [protocol, publish] of [['SRT', publishSrt], ['RTMP', publishRtmp]]) {
+for (const [protocol, publish] of [
+  ['SRT', publishSrt],
+  ['RTMP', publishRtmp],
+]) {
   test(`viewers stay connected when an ${protocol} publisher is killed and reconnects`, async () => {
     const stream = `reconnect/${protocol.toLowerCase()}`;
     const first = fixture.keep(publish(`reconnect-${protocol}-1`, fixture.node, stream));
@@ -53,22 +56,29 @@ for (const [protocol, publish] of [['SRT', publishSrt], ['RTMP', publishRtmp]]) 
 }
 
 // Concurrent: both mostly wait.
-test('an LL-HLS player picks up a track that appears later', { concurrency: true }, (t) => Promise.all([
-  ['audio', '-an', 'audioCodec', waitForAudio], ['video', '-vn', 'codec', waitForFrames],
-].map(([what, lacking, codec, plays]) => t.test(what, async () => {
-  const stream = `reconnect/later${lacking}`;
-  const first = fixture.keep(publishRtmp(`later${lacking}-1`, fixture.node, stream, { more: [lacking] }));
-  await fixture.node.live(stream);
-  const page = await fixture.open(`later${lacking}`, `/play/${stream}?whep=0`);
-  await until('it plays', async () => (await read(page, 'hls')).phase === 'playing');
-  await first.kill();
-  const again = reconnecting(fixture, (n) => publishRtmp(`later${lacking}-${n}`, fixture.node, stream));
-  await until(`the player has ${what}`, async () => (await read(page, 'hls')).stats[codec], 40_000);
-  await plays(page, 'hls');
-  assert.deepEqual(page.failures, []);
-  await page.context().close();
-  await again.stop();
-}))));
+test('an LL-HLS player picks up a track that appears later', { concurrency: true }, (t) =>
+  Promise.all(
+    [
+      ['audio', '-an', 'audioCodec', waitForAudio],
+      ['video', '-vn', 'codec', waitForFrames],
+    ].map(([what, lacking, codec, plays]) =>
+      t.test(what, async () => {
+        const stream = `reconnect/later${lacking}`;
+        const first = fixture.keep(publishRtmp(`later${lacking}-1`, fixture.node, stream, { more: [lacking] }));
+        await fixture.node.live(stream);
+        const page = await fixture.open(`later${lacking}`, `/play/${stream}?whep=0`);
+        await until('it plays', async () => (await read(page, 'hls')).phase === 'playing');
+        await first.kill();
+        const again = reconnecting(fixture, (n) => publishRtmp(`later${lacking}-${n}`, fixture.node, stream));
+        await until(`the player has ${what}`, async () => (await read(page, 'hls')).stats[codec], 40_000);
+        await plays(page, 'hls');
+        assert.deepEqual(page.failures, []);
+        await page.context().close();
+        await again.stop();
+      }),
+    ),
+  ),
+);
 
 test("LL-HLS players keep playing, and new ones start, after the publisher's link was down for 3 s", async () => {
   const publisher = await publishPattern(fixture, 'dead-link');
@@ -87,10 +97,14 @@ test("LL-HLS players keep playing, and new ones start, after the publisher's lin
   const link = deadLink();
   await sleep(3000);
   link.restore();
-  await until('both playlists list a discontinuity', async () => (
-    (await discontinuities()).every(({ all }, n) => all > before[n].all)));
+  await until('both playlists list a discontinuity', async () =>
+    (await discontinuities()).every(({ all }, n) => all > before[n].all),
+  );
   const late = await playAll(fixture, 'dead-link', { whep: false, query: { late: '1' } });
-  assert.ok((await discontinuities()).every(({ listed }) => listed > 0), 'it plays while the discontinuity is still listed');
+  assert.ok(
+    (await discontinuities()).every(({ listed }) => listed > 0),
+    'it plays while the discontinuity is still listed',
+  );
   await waitForFrames(early, 'hls', { frames: 60 });
   await assertNoReconnect(early, 'hls', connected);
   assert.deepEqual(early.failures, []);

@@ -28,23 +28,48 @@ function setStorageAway(isAway) {
 
 before(async () => {
   const port = await ports();
-  fixture.moto = new Program('record-moto', 'python3', ['-m', 'moto.server', '-H', '127.0.0.1', '-p', String(port)], { PYTHONPATH: PEERS });
+  fixture.moto = new Program('record-moto', 'python3', ['-m', 'moto.server', '-H', '127.0.0.1', '-p', String(port)], {
+    PYTHONPATH: PEERS,
+  });
   fixture.proxy = net.createServer((client) => {
     const server = net.connect(port, '127.0.0.1');
-    for (const [from, to] of [[client, server], [server, client]]) from.on('error', () => to.destroy()).pipe(to);
-    fixture.sockets.add(client.on('close', () => { fixture.sockets.delete(client); server.destroy(); }));
+    for (const [from, to] of [
+      [client, server],
+      [server, client],
+    ])
+      from.on('error', () => to.destroy()).pipe(to);
+    fixture.sockets.add(
+      client.on('close', () => {
+        fixture.sockets.delete(client);
+        server.destroy();
+      }),
+    );
     if (fixture.isAway) client.destroy();
   });
   await once(fixture.proxy.listen(0, '127.0.0.1'), 'listening');
   [fixture.browser, fixture.players, fixture.hooks] = await Promise.all([launch(), servePlayers(), serve(() => ({}))]);
-  await until('the bucket exists', async () => (await fetch(`http://127.0.0.1:${port}/media`, { method: 'PUT' })).ok, 60_000);
-  const options = [`endpoint=http://127.0.0.1:${fixture.proxy.address().port}`, 'region=us-east-1', 'access_key_id=test', 'secret_access_key=test'];
-  fixture.nodes = await startCluster('record', 3, { env: {
-    HEADWATER_RECORD: `[{streams="live/*",to="s3://media/shows",options=${JSON.stringify(options)}}]`,
-    HEADWATER_WEBHOOKS: `[{url="${fixture.hooks.url}",events=["recording.finished"]}]`, HEADWATER_INGEST__RECONNECT_WINDOW: '2s',
-  } });
+  await until(
+    'the bucket exists',
+    async () => (await fetch(`http://127.0.0.1:${port}/media`, { method: 'PUT' })).ok,
+    60_000,
+  );
+  const options = [
+    `endpoint=http://127.0.0.1:${fixture.proxy.address().port}`,
+    'region=us-east-1',
+    'access_key_id=test',
+    'secret_access_key=test',
+  ];
+  fixture.nodes = await startCluster('record', 3, {
+    env: {
+      HEADWATER_RECORD: `[{streams="live/*",to="s3://media/shows",options=${JSON.stringify(options)}}]`,
+      HEADWATER_WEBHOOKS: `[{url="${fixture.hooks.url}",events=["recording.finished"]}]`,
+      HEADWATER_INGEST__RECONNECT_WINDOW: '2s',
+    },
+  });
   // With B-frames, and every frame different.
-  ffmpeg(`-f lavfi -i testsrc2=s=320x180:r=25:d=4 -f lavfi -i sine=d=4 -c:v libx264 -preset veryfast -g 25 -b:v 300k -c:a aac ${folder}/show.flv`);
+  ffmpeg(
+    `-f lavfi -i testsrc2=s=320x180:r=25:d=4 -f lavfi -i sine=d=4 -c:v libx264 -preset veryfast -g 25 -b:v 300k -c:a aac ${folder}/show.flv`,
+  );
   fixture.frames = checksums(`-i ${folder}/show.flv`);
 });
 after(async () => {
@@ -56,7 +81,8 @@ after(async () => {
 });
 
 const recordingsOf = async (node, stream) => (await node.api(`/api/v1/recordings?stream=${stream}`)).recordings;
-const finished = (stream) => fixture.hooks.requests.map(({ body }) => JSON.parse(body)).filter((event) => event.stream === stream);
+const finished = (stream) =>
+  fixture.hooks.requests.map(({ body }) => JSON.parse(body)).filter((event) => event.stream === stream);
 const save = async (url) => {
   fs.writeFileSync(`${folder}/saved.mp4`, await download(url));
   return `-i ${folder}/saved.mp4`;
@@ -75,12 +101,21 @@ async function playInHlsJs(url, isDone) {
     video.requestVideoFrameCallback(note);
     return window.play('hls.js', source);
   }, url);
-  const seen = await until(`hls.js plays ${url}`, async () => {
-    const now = await page.evaluate(() => ({ ...window.counts(), ended: document.querySelector('video').ended, duration: document.querySelector('video').duration,
-      time: document.querySelector('video').currentTime, shown: window.shown }));
-    if (!isDone(now)) throw new Error(JSON.stringify(now));
-    return now;
-  }, 60_000);
+  const seen = await until(
+    `hls.js plays ${url}`,
+    async () => {
+      const now = await page.evaluate(() => ({
+        ...window.counts(),
+        ended: document.querySelector('video').ended,
+        duration: document.querySelector('video').duration,
+        time: document.querySelector('video').currentTime,
+        shown: window.shown,
+      }));
+      if (!isDone(now)) throw new Error(JSON.stringify(now));
+      return now;
+    },
+    60_000,
+  );
   await page.context().close();
   return seen;
 }
@@ -92,15 +127,23 @@ test('many broadcasts are complete after an outage of the storage, and clips are
     const args = `-nostdin -loglevel error -re -i ${folder}/show.flv -c copy -f flv rtmp://127.0.0.1:${node.ports.rtmp}/live/day`;
     assert.equal(await new Program('record-day', 'ffmpeg', args.split(' ')).exited, '0');
     if (fixture.isAway) {
-      await until('the problem is told', async () => /retried/.test((await node.api('/api/v1/streams/live/day')).recording.upload.problem), 1500);
+      await until(
+        'the problem is told',
+        async () => /retried/.test((await node.api('/api/v1/streams/live/day')).recording.upload.problem),
+        1500,
+      );
       assert.equal((await fetch(`${other.url}/api/v1/recordings`)).status, 503);
     }
-    await until('the stream has ended', async () => (await fetch(`${node.url}/api/v1/streams/live/day`)).status === 404);
+    await until(
+      'the stream has ended',
+      async () => (await fetch(`${node.url}/api/v1/streams/live/day`)).status === 404,
+    );
   }
   await until('all are uploaded', () => finished('live/day').length === BROADCASTS, 40_000);
   const recordings = await recordingsOf(other, 'live/day');
   assert.equal(recordings.length, BROADCASTS);
-  for (const { download: file } of recordings) assert.deepEqual(checksums(await save(other.url + file)), fixture.frames);
+  for (const { download: file } of recordings)
+    assert.deepEqual(checksums(await save(other.url + file)), fixture.frames);
 
   const { playlist, start } = recordings[0];
   const whole = await playInHlsJs(other.url + playlist, ({ ended }) => ended);
@@ -109,9 +152,16 @@ test('many broadcasts are complete after an outage of the storage, and clips are
   const [, zero] = /PROGRAM-DATE-TIME:(\S+)/.exec(media);
   assert.ok(Math.abs(Date.parse(zero) - Date.parse(start)) < 200);
   const dateOf = (frame) => new Date(Date.parse(zero) + frame * 40).toISOString();
-  for (const [from, to] of [[13, 61], [25, 50], [98, 99]]) {
+  for (const [from, to] of [
+    [13, 61],
+    [25, 50],
+    [98, 99],
+  ]) {
     const query = `from=${dateOf(from)}&to=${dateOf(to)}`;
-    assert.deepEqual(checksums(await save(`${other.url}/vod/live/day/clip.mp4?${query}`)), fixture.frames.slice(from, to));
+    assert.deepEqual(
+      checksums(await save(`${other.url}/vod/live/day/clip.mp4?${query}`)),
+      fixture.frames.slice(from, to),
+    );
     if (to - from === 1) continue;
     const { shown } = await playInHlsJs(`${other.url}/vod/live/day/clip.m3u8?${query}`, ({ ended }) => ended);
     const keyframe = from - (from % 25);
@@ -151,8 +201,14 @@ test('a recording goes on at another origin, and the killed one uploads its spoo
   const { playlist } = (await recordingsOf(third, 'live/final'))[0];
   await until('no more than the failover is missing', async () => {
     const media = await downloadText(`${third.url}/vod/live/final/-/video.m3u8?recording=${id}`);
-    const segments = [...media.matchAll(/DATE-TIME:(\S+)\n#EXTINF:([\d.]+)/g)].map(([, date, length]) => [Date.parse(date), length * 1000]);
-    const holes = segments.slice(1).map(([date], at) => date - segments[at][0] - segments[at][1]).filter((ms) => ms > 200);
+    const segments = [...media.matchAll(/DATE-TIME:(\S+)\n#EXTINF:([\d.]+)/g)].map(([, date, length]) => [
+      Date.parse(date),
+      length * 1000,
+    ]);
+    const holes = segments
+      .slice(1)
+      .map(([date], at) => date - segments[at][0] - segments[at][1])
+      .filter((ms) => ms > 200);
     if (holes.length > 1) throw new Error(media);
     return true;
   });
@@ -170,27 +226,44 @@ test('DVR plays for a viewer who joins just after a gap', async (t) => {
   await sleep(5000);
   const page = await openPlayer(fixture.browser, fixture.players, 'hls.js');
   await send(node, 'POST', route);
-  await until('the gap is listed', async () => (await downloadText(`${node.url}/vod/live/gap/-/video.m3u8?dvr=1h&recording=${id}`)).includes('#EXT-X-GAP'));
+  await until('the gap is listed', async () =>
+    (await downloadText(`${node.url}/vod/live/gap/-/video.m3u8?dvr=1h&recording=${id}`)).includes('#EXT-X-GAP'),
+  );
   await page.evaluate((url) => window.play('hls.js', url), `${node.url}/hls/live/gap/index.m3u8?dvr=1h`);
   await until('it plays', () => page.evaluate(() => window.counts().video > 60));
   await page.context().close();
 });
 
 test('a folder: started, paused and stopped by the API, only for viewers of the stream, and deleted when old', async (t) => {
-  const access = await serve(({ body }) => ({ status: JSON.parse(body).action === 'read' && JSON.parse(body).token !== 'paid' ? 403 : 200, body: '{"admin": true}' }));
-  const node = await startNode('record-folder', { env: { HEADWATER_AUTH__WEBHOOK: `${access.url}/`,
-    HEADWATER_RECORD: `[{streams="**",to="${folder}/stored",automatic=false,keep="20s"}]` } });
+  const access = await serve(({ body }) => ({
+    status: JSON.parse(body).action === 'read' && JSON.parse(body).token !== 'paid' ? 403 : 200,
+    body: '{"admin": true}',
+  }));
+  const node = await startNode('record-folder', {
+    env: {
+      HEADWATER_AUTH__WEBHOOK: `${access.url}/`,
+      HEADWATER_RECORD: `[{streams="**",to="${folder}/stored",automatic=false,keep="20s"}]`,
+    },
+  });
   const encoder = publishRtmp('record-manual', node, 'live/manual', SMALL);
   t.after(() => Promise.all([encoder.kill(), node.kill(), access.stop()]));
   await node.live('live/manual');
   const route = '/api/v1/streams/live/manual/-/record';
   assert.equal((await send(node, 'DELETE', route)).status, 409);
   const answers = [];
-  for (const [method, path, waitMs] of [['POST', '', 1500], ['POST', '/pause', 3500], ['POST', '', 1500], ['DELETE', '', 1500]]) {
+  for (const [method, path, waitMs] of [
+    ['POST', '', 1500],
+    ['POST', '/pause', 3500],
+    ['POST', '', 1500],
+    ['DELETE', '', 1500],
+  ]) {
     answers.push(await (await send(node, method, route + path)).json());
     await sleep(waitMs);
   }
-  assert.deepEqual(answers.map(({ state }) => state), ['recording', 'paused', 'recording', 'finished']);
+  assert.deepEqual(
+    answers.map(({ state }) => state),
+    ['recording', 'paused', 'recording', 'finished'],
+  );
   const url = node.url + answers[0].playlist;
   assert.equal((await fetch(url)).status, 401);
   const media = new URL((await downloadText(`${url}?token=paid`)).trim().split('\n').at(-1), url);

@@ -29,8 +29,9 @@ after(async () => {
 });
 
 /** The document's shell blocks, in order. */
-const blocks = [...fs.readFileSync(path.join(ROOT, 'docs/regions.md'), 'utf8')
-  .matchAll(/^```(?:sh|bash)\n(.*?)^```/gms)].map(([, code]) => code);
+const blocks = [
+  ...fs.readFileSync(path.join(ROOT, 'docs/regions.md'), 'utf8').matchAll(/^```(?:sh|bash)\n(.*?)^```/gms),
+].map(([, code]) => code);
 const blockWith = (text) => {
   const found = blocks.find((code) => code.includes(text));
   assert.ok(found, `docs/regions.md shows '${text}'`);
@@ -39,10 +40,14 @@ const blockWith = (text) => {
 
 /** Starts the document's emulated network, which runs until its stdin is closed. */
 async function network() {
-  const [line] = blockWith('wan a1=a').split('\n').filter((one) => one.startsWith('wan '));
+  const [line] = blockWith('wan a1=a')
+    .split('\n')
+    .filter((one) => one.startsWith('wan '));
   const log = fs.openSync(path.join(OUT, 'regions-wan.log'), 'w');
   const child = spawn('bash', ['-c', `exec ${line}`], { env, stdio: ['pipe', log, log] });
-  const exited = new Promise((resolve) => { child.once('exit', resolve); });
+  const exited = new Promise((resolve) => {
+    child.once('exit', resolve);
+  });
   ends.push(() => {
     child.stdin.end();
     return exited;
@@ -85,13 +90,24 @@ test('Chromium plays from a relay below a relay, by WHEP and by HTTP', { skip, t
   for (const which of ['whep', 'hls']) {
     const seen = await sampleLatency(page, which, 10_000, 30);
     const { startupMs, reconnects, stalls } = await read(page, which);
-    figures[which] = { p50: percentile(seen, 0.5), p95: percentile(seen, 0.95), frames: seen.length, startupMs, reconnects, stalls };
+    figures[which] = {
+      p50: percentile(seen, 0.5),
+      p95: percentile(seen, 0.95),
+      frames: seen.length,
+      startupMs,
+      reconnects,
+      stalls,
+    };
   }
   await page.screenshot({ path: path.join(OUT, 'regions-play.png') });
   const overview = await open(browser, 'regions-overview', url);
   await overview.locator(`[data-tree="${STREAM}"]`).click();
   // Bitrates appear with the second poll.
-  await overview.locator('svg.tree').getByText(/b\/s.* on this hop .* behind the camera/).first().waitFor();
+  await overview
+    .locator('svg.tree')
+    .getByText(/b\/s.* on this hop .* behind the camera/)
+    .first()
+    .waitFor();
   await overview.screenshot({ path: path.join(OUT, 'regions-tree.png') });
   report('regions', figures);
   assert.deepEqual([...page.failures, ...overview.failures], []);

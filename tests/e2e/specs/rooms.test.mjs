@@ -12,7 +12,11 @@ const APART_MAX_MS = 100;
 const fixture = useFixture('rooms', { command: 'demo' });
 
 async function send(url, body, method = 'POST') {
-  const response = await fetch(url, { method, headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) });
+  const response = await fetch(url, {
+    method,
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify(body),
+  });
   assert.equal(response.status, 200, await response.text());
 }
 
@@ -25,10 +29,14 @@ async function visit(t, name, route) {
 
 test('a visitor bids, chats and votes in the demo’s auction by keyboard', async (t) => {
   const page = await visit(t, 'auction', '/examples/auction/demo?name=Visitor');
-  await until('a bid of the visitor is accepted', async () => {
-    await page.locator('#bid').press('Enter');
-    return (await page.locator('#bids').textContent()).includes('Visitor');
-  }, 60_000);
+  await until(
+    'a bid of the visitor is accepted',
+    async () => {
+      await page.locator('#bid').press('Enter');
+      return (await page.locator('#bids').textContent()).includes('Visitor');
+    },
+    60_000,
+  );
   const text = '<img src=x onerror="fail()"> stays text';
   await page.getByLabel('Message').fill(text);
   await page.keyboard.press('Enter');
@@ -49,9 +57,12 @@ test('the watch-along page sorts questions by their upvotes, and drops a deleted
     await page.keyboard.press('Enter');
     await until('the question is listed', async () => (await shown()).length > at);
   }
-  const upvoted = page.evaluate(() => new Promise((resolve) => {
-    window.headwater.room.addEventListener('question', ({ detail }) => resolve(detail.question));
-  }));
+  const upvoted = page.evaluate(
+    () =>
+      new Promise((resolve) => {
+        window.headwater.room.addEventListener('question', ({ detail }) => resolve(detail.question));
+      }),
+  );
   await page.locator('#questions button').last().click();
   await until('it is first', async () => (await shown())[0] === texts[1]);
   await checkScreen(page, 'watch');
@@ -60,8 +71,10 @@ test('the watch-along page sorts questions by their upvotes, and drops a deleted
 });
 
 test('two players at different latencies show a message beside the same frame', async (t) => {
-  const pages = [await visit(t, 'near', '/examples/watch/demo?log=1'),
-    await visit(t, 'far', '/examples/watch/demo?protocol=http&target-latency=2s&log=1')];
+  const pages = [
+    await visit(t, 'near', '/examples/watch/demo?log=1'),
+    await visit(t, 'far', '/examples/watch/demo?protocol=http&target-latency=2s&log=1'),
+  ];
   for (const page of pages) {
     await page.evaluate(async () => {
       const { BurntInClock } = await import('/assets/js/latency.js');
@@ -78,12 +91,15 @@ test('two players at different latencies show a message beside the same frame', 
   const count = (page) => page.evaluate(() => window.shown.length);
   for (let number = 1; number <= 20; number += 1) {
     await send(`${fixture.node.url}/rooms/demo?name=marker`, { kind: 'chat', id: number, text: `Marker ${number}` });
-    await until('the near page shows it', async () => await count(pages[0]) === number);
+    await until('the near page shows it', async () => (await count(pages[0])) === number);
   }
-  await until('the far page shows all', async () => await count(pages[1]) === 20);
+  await until('the far page shows all', async () => (await count(pages[1])) === 20);
   const [near, far] = await Promise.all(pages.map((page) => page.evaluate(() => window.shown)));
   const [frames, times] = ['frame', 'at'].map((key) => near.map((one, at) => Math.abs(far[at][key] - one[key])));
-  const figures = { framesApartMs: { p50: percentile(frames, 0.5), max: Math.max(...frames) }, shownApartMs: percentile(times, 0.5) };
+  const figures = {
+    framesApartMs: { p50: percentile(frames, 0.5), max: Math.max(...frames) },
+    shownApartMs: percentile(times, 0.5),
+  };
   report('rooms-in-step', figures);
   assert.ok(figures.framesApartMs.p50 < figures.shownApartMs / 2, 'each page waits for its own video');
   if (STRICT) assert.ok(figures.framesApartMs.max <= APART_MAX_MS);

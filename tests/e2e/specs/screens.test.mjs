@@ -45,7 +45,9 @@ test('the player works by keyboard', async () => {
   await page.keyboard.press('Space');
   assert.equal(await isMuted(), true);
   await page.keyboard.press('f');
-  await until('it fills the screen', () => page.evaluate(() => document.fullscreenElement?.localName === 'headwater-player'));
+  await until('it fills the screen', () =>
+    page.evaluate(() => document.fullscreenElement?.localName === 'headwater-player'),
+  );
   await page.context().close();
 });
 

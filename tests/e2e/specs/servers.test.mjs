@@ -12,7 +12,8 @@ test("a player's address names its node and its stream", () => {
     ['https://live.example/auction/lot-7/', 'https://live.example', 'auction/lot-7'],
     ['/cam?jwt=abc', 'https://shop.example', 'cam', 'abc'],
     ['https://cdn.example/edge/hls/a/b/index.m3u8', 'https://cdn.example/edge', 'a/b'],
-  ]) assert.deepEqual(parseSource(src, page), { base, stream, token });
+  ])
+    assert.deepEqual(parseSource(src, page), { base, stream, token });
   for (const src of ['', 'https://live.example', 'https://', 'rtmp://live.example/a', 'https://live.example/a//b']) {
     assert.throws(() => parseSource(src, page), { code: 'bad-address' }, src);
   }
@@ -25,9 +26,14 @@ test('base URLs lose their trailing slash, and unusable ones are refused', () =>
   for (const [text, base] of [
     ['http://b.example:8080/', 'http://b.example:8080'],
     [' https://b.example/edge/1/ ', 'https://b.example/edge/1'],
-    ['b.example', null], ['ftp://b.example', null], ['http://u@b.example', null],
-    ['javascript:alert(1)', null], ['http://b.example/?x=1', null], ['', null],
-  ]) assert.equal(baseOf(text, page), base, text);
+    ['b.example', null],
+    ['ftp://b.example', null],
+    ['http://u@b.example', null],
+    ['javascript:alert(1)', null],
+    ['http://b.example/?x=1', null],
+    ['', null],
+  ])
+    assert.equal(baseOf(text, page), base, text);
   assert.equal(baseOf('http://b.example', 'https://a.example/play/x'), null, 'http under https');
 });
 
@@ -46,10 +52,14 @@ test('a page on a named host accepts only servers in the same domain', () => {
     ['http://10.0.0.1:8080/play/x', 'http://10.0.0.2:8080', true],
     ['http://[::1]:8080/play/x', 'http://127.0.0.2:8080', true],
     ['http://localhost:8080/play/x', 'http://127.0.0.2:8080', true],
-  ]) assert.equal(isRelated(base, page), related, `${base} from ${page}`);
+  ])
+    assert.equal(isRelated(base, page), related, `${base} from ${page}`);
 });
 
 test('the back-off grows, is jittered, and is capped', () => {
-  assert.deepEqual([0, 1, 2, 9].map((tries) => backOff(tries, 1)), [250, 500, 1000, 5000]);
+  assert.deepEqual(
+    [0, 1, 2, 9].map((tries) => backOff(tries, 1)),
+    [250, 500, 1000, 5000],
+  );
   assert.equal(backOff(3, 0), backOff(3, 1) / 2);
 });

@@ -17,7 +17,9 @@ before(async () => {
   fixture.far = await startNode('sources-far');
   fixture.nodes.push(fixture.far);
   // Debian's Python has the bindings.
-  fixture.programs.push(new Program('sources-camera', '/usr/bin/python3', [`${ROOT}/tests/e2e/lib/camera.py`, String(port)]));
+  fixture.programs.push(
+    new Program('sources-camera', '/usr/bin/python3', [`${ROOT}/tests/e2e/lib/camera.py`, String(port)]),
+  );
 });
 after(() => Promise.all([...fixture.programs, ...fixture.nodes].map((it) => it.kill())));
 
@@ -33,18 +35,35 @@ const sourceOf = async (node, stream) => (await node.api('/api/v1/sources')).sou
 
 test('streams are pulled and pushed by every protocol, and failures name their cause without a secret', async (t) => {
   const { far, camera } = fixture;
-  const [srt, rtmp, unused] = [`srt://127.0.0.1:${far.ports.srt}?streamid=`, `rtmp://127.0.0.1:${far.ports.rtmp}`, await ports()];
+  const [srt, rtmp, unused] = [
+    `srt://127.0.0.1:${far.ports.srt}?streamid=`,
+    `rtmp://127.0.0.1:${far.ports.rtmp}`,
+    await ports(),
+  ];
   const served = `rtmp://127.0.0.1:${await ports()}/live/show`;
-  const pulls = { rtsp: `rtsp://admin:s3%23cret@${camera}`, srt: `${srt}read:live/show`, rtmp: served, hls: `${far.url}/hls/live/show/index.m3u8`,
-    whep: `${far.url}/whep/live/show`, password: `rtsp://admin:wrong-secret@${camera}`, away: `rtmp://127.0.0.1:${unused}/app/wrong-secret` };
+  const pulls = {
+    rtsp: `rtsp://admin:s3%23cret@${camera}`,
+    srt: `${srt}read:live/show`,
+    rtmp: served,
+    hls: `${far.url}/hls/live/show/index.m3u8`,
+    whep: `${far.url}/whep/live/show`,
+    password: `rtsp://admin:wrong-secret@${camera}`,
+    away: `rtmp://127.0.0.1:${unused}/app/wrong-secret`,
+  };
   const pushes = [`${srt}publish:srt/{stream}`, `${rtmp}/rtmp/{stream}`, `${far.url}/whip/whip/{stream}`, pulls.away];
   const show = publishRtmp('sources-show', far, 'live/show', SMALL);
-  const server = new Program('sources-rtmp', 'ffmpeg', `-nostdin -loglevel error -re -f lavfi -i testsrc2=s=320x180:r=30 -f lavfi -i sine
-    -c:v libx264 -preset ultrafast -g 30 -c:a aac -f flv -listen 1 ${served}`.split(/\s+/));
-  const node = await startNode('sources', { env: {
-    HEADWATER_PULL: `[${Object.entries(pulls).map(([name, from]) => `{stream="${name}",from="${from}"}`)}]`,
-    HEADWATER_PUSH: `[${pushes.map((to) => `{streams="rtsp",to="${to}"}`)}]`,
-  } });
+  const server = new Program(
+    'sources-rtmp',
+    'ffmpeg',
+    `-nostdin -loglevel error -re -f lavfi -i testsrc2=s=320x180:r=30 -f lavfi -i sine
+    -c:v libx264 -preset ultrafast -g 30 -c:a aac -f flv -listen 1 ${served}`.split(/\s+/),
+  );
+  const node = await startNode('sources', {
+    env: {
+      HEADWATER_PULL: `[${Object.entries(pulls).map(([name, from]) => `{stream="${name}",from="${from}"}`)}]`,
+      HEADWATER_PUSH: `[${pushes.map((to) => `{streams="rtsp",to="${to}"}`)}]`,
+    },
+  });
   t.after(() => Promise.all([show, server, node].map((it) => it.kill())));
   for (const stream of ['rtsp', 'srt', 'rtmp', 'whep', 'hls']) await assertPlays(node, stream);
   for (const protocol of ['srt', 'rtmp', 'whip']) await assertPlays(far, `${protocol}/rtsp`);
@@ -56,17 +75,32 @@ test('streams are pulled and pushed by every protocol, and failures name their c
 });
 
 test('a camera is pulled while a relay has viewers, and by another origin when the first dies', async () => {
-  const env = { HEADWATER_PULL: `[{stream="cam/gate",from="rtsp://admin:s3%23cret@${fixture.camera}",when="watched"}]` };
+  const env = {
+    HEADWATER_PULL: `[{stream="cam/gate",from="rtsp://admin:s3%23cret@${fixture.camera}",when="watched"}]`,
+  };
   const origins = await startCluster('camera', 3, { env });
   const relay = await startNode('camera-relay', { join: origins[0], relay: true });
   fixture.nodes.push(...origins, relay);
   const pulling = async () => {
-    const states = await Promise.all(origins.map(async (node) => node.program.alive && (await sourceOf(node, 'cam/gate')).state));
+    const states = await Promise.all(
+      origins.map(async (node) => node.program.alive && (await sourceOf(node, 'cam/gate')).state),
+    );
     return origins.filter((_, at) => states[at] === 'connected');
   };
   assert.deepEqual(await pulling(), []);
   await assertPlays(relay, 'cam/gate');
-  const viewer = new Program('camera-viewer', 'ffmpeg', ['-nostdin', '-loglevel', 'error', '-i', `srt://127.0.0.1:${relay.ports.srt}?streamid=read:cam/gate`, '-c', 'copy', '-f', 'null', '-']);
+  const viewer = new Program('camera-viewer', 'ffmpeg', [
+    '-nostdin',
+    '-loglevel',
+    'error',
+    '-i',
+    `srt://127.0.0.1:${relay.ports.srt}?streamid=read:cam/gate`,
+    '-c',
+    'copy',
+    '-f',
+    'null',
+    '-',
+  ]);
   fixture.programs.push(viewer);
   const [first, ...others] = await pulling();
   assert.deepEqual(others, []);

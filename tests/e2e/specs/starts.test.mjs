@@ -23,7 +23,7 @@ const count = countOr(1);
 const atOnce = (load) => (LONG && load === 'idle' ? Math.max(1, Math.floor(os.availableParallelism() / 2)) : 2);
 const FPS = 30;
 /** The frame rate that a start is judged by. Two players at once get too little CPU to present every frame. */
-const expectedFps = (load) => (load === 'busy' ? 0 : LONG ? FPS : FPS * 2 / 3);
+const expectedFps = (load) => (load === 'busy' ? 0 : LONG ? FPS : (FPS * 2) / 3);
 /** Time for the playlist to reach the length that players need to start. */
 const FILLED_MS = 8000;
 /** One start in this many may fail, and always at least one. */
@@ -32,7 +32,9 @@ const FAULTS_ONE_IN = 100;
 const env = { HEADWATER_DEMO__WIDTH: '640', HEADWATER_DEMO__HEIGHT: '360', HEADWATER_DEMO__BITRATE: '1Mbps' };
 const fixture = useFixture('starts', { command: 'demo', env });
 let players;
-before(async () => { players = await servePlayers(); });
+before(async () => {
+  players = await servePlayers();
+});
 after(() => players?.stop());
 
 /** Each starts a stream and returns a function that stops it. */

@@ -34,19 +34,41 @@ const viewerToken = (seconds) => sign({ play: [STREAM] }, seconds);
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'headwater-e2e-tls-'));
 after(() => fs.rmSync(folder, { recursive: true, force: true }));
 const [certificate, key] = ['cert.pem', 'key.pem'].map((name) => path.join(folder, name));
-execFileSync('openssl', ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes',
-  '-days', '2', '-subj', '/CN=127.0.0.1', '-addext', 'subjectAltName=IP:127.0.0.1',
-  '-keyout', key, '-out', certificate], { stdio: 'pipe' });
+execFileSync(
+  'openssl',
+  [
+    'req',
+    '-x509',
+    '-newkey',
+    'ec',
+    '-pkeyopt',
+    'ec_paramgen_curve:P-256',
+    '-nodes',
+    '-days',
+    '2',
+    '-subj',
+    '/CN=127.0.0.1',
+    '-addext',
+    'subjectAltName=IP:127.0.0.1',
+    '-keyout',
+    key,
+    '-out',
+    certificate,
+  ],
+  { stdio: 'pipe' },
+);
 const tlsHost = `127.0.0.1:${await ports()}`;
 
-const fixture = useFixture('tokens', { env: {
-  HEADWATER_AUTH__KEYS: `[{id="k",secret="${SECRET}"}]`,
-  HEADWATER_AUTH__USERS: `[{name="ops",password="${PASSWORD}",admin=true}]`,
-  HEADWATER_HTTP__TLS__LISTEN: tlsHost,
-  HEADWATER_HTTP__TLS__CERTIFICATE: certificate,
-  HEADWATER_HTTP__TLS__KEY: key,
-  HEADWATER_HTTP__TLS__HTTP3: 'true',
-} });
+const fixture = useFixture('tokens', {
+  env: {
+    HEADWATER_AUTH__KEYS: `[{id="k",secret="${SECRET}"}]`,
+    HEADWATER_AUTH__USERS: `[{name="ops",password="${PASSWORD}",admin=true}]`,
+    HEADWATER_HTTP__TLS__LISTEN: tlsHost,
+    HEADWATER_HTTP__TLS__CERTIFICATE: certificate,
+    HEADWATER_HTTP__TLS__KEY: key,
+    HEADWATER_HTTP__TLS__HTTP3: 'true',
+  },
+});
 
 let publishing;
 /** Publishes the stream that all tests share, once. */
@@ -67,8 +89,14 @@ async function assertFails(page, which, message) {
 
 /** The page's finished requests whose URL contains `part`. */
 function requestsOf(page, part) {
-  return page.evaluate((text) => performance.getEntriesByType('resource').filter(({ name }) => name.includes(text))
-    .map(({ name, nextHopProtocol, responseStatus }) => ({ name, nextHopProtocol, responseStatus })), part);
+  return page.evaluate(
+    (text) =>
+      performance
+        .getEntriesByType('resource')
+        .filter(({ name }) => name.includes(text))
+        .map(({ name, nextHopProtocol, responseStatus }) => ({ name, nextHopProtocol, responseStatus })),
+    part,
+  );
 }
 
 const screenshot = (page, name) => page.screenshot({ path: path.join(OUT, `tokens-${name}.png`), fullPage: true });
@@ -88,12 +116,20 @@ test('pages publish and play with the token in their address, and media requests
     assert.deepEqual(await requestsOf(one, '/api/'), []);
   }
   const media = await requestsOf(page, `/hls/${STREAM}/-/~`);
-  assert.ok(media.some(({ name }) => name.includes('.m4s')), 'media lies below a pass');
-  assert.deepEqual(media.filter(({ name }) => name.includes(token)), []);
+  assert.ok(
+    media.some(({ name }) => name.includes('.m4s')),
+    'media lies below a pass',
+  );
+  assert.deepEqual(
+    media.filter(({ name }) => name.includes(token)),
+    [],
+  );
 
   // A refused pass is renewed, but only once.
   let renewals = 0;
-  page.on('request', (request) => { if (request.url().includes(`/hls/${STREAM}/index.m3u8`)) renewals += 1; });
+  page.on('request', (request) => {
+    if (request.url().includes(`/hls/${STREAM}/index.m3u8`)) renewals += 1;
+  });
   const json = { type: 'not-allowed', detail: 'the pass in this address has expired' };
   await page.route(/\/-\/~/, (route) => route.fulfill({ status: 403, json }));
   await assertFails(page, 'hls', /the pass in this address has expired/);
@@ -162,7 +198,9 @@ test('an operator signs in to the overview from elsewhere', async () => {
 test('LL-HLS plays over HTTP/3', async (t) => {
   await publish();
   const { publicKey } = new X509Certificate(fs.readFileSync(certificate));
-  const spki = createHash('sha256').update(publicKey.export({ type: 'spki', format: 'der' })).digest('base64');
+  const spki = createHash('sha256')
+    .update(publicKey.export({ type: 'spki', format: 'der' }))
+    .digest('base64');
   const browser = await launch({ quic: { host: tlsHost, spki } });
   t.after(() => browser.close());
   const page = await open(browser, 'tokens-h3', `https://${tlsHost}/play/${STREAM}?whep=0&token=${viewerToken()}`);

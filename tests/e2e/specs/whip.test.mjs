@@ -7,7 +7,12 @@ import { until } from '../lib/wait.mjs';
 
 const fixture = useFixture('whip');
 
-for (const [codec, hls] of [['H264', true], ['VP8', false], ['VP9', true], ['AV1', true]]) {
+for (const [codec, hls] of [
+  ['H264', true],
+  ['VP8', false],
+  ['VP9', true],
+  ['AV1', true],
+]) {
   const also = hls ? ' and by hls.js' : '';
   test(`${codec} from a browser plays with audio by WHEP${also}`, async () => {
     const stream = `browser-${codec.toLowerCase()}`;
@@ -29,7 +34,10 @@ for (const [codec, hls] of [['H264', true], ['VP8', false], ['VP9', true], ['AV1
 test('a publisher goes live even if its page was busy while connecting', async () => {
   const before = () => {
     const { setParameters } = RTCRtpSender.prototype;
-    const pause = (ms) => new Promise((resolve) => { setTimeout(resolve, ms); });
+    const pause = (ms) =>
+      new Promise((resolve) => {
+        setTimeout(resolve, ms);
+      });
     RTCRtpSender.prototype.setParameters = async function late(parameters) {
       while (this.transport?.state !== 'connected') await pause(20);
       await pause(300);
