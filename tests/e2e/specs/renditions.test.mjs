@@ -1,5 +1,5 @@
 // Transcoded renditions in real players: repairs for WebRTC, and switches over a ladder, at a relay two hops away.
-// `tests/run long goals` also fails on a freeze between running renditions, and tests two viewers on one link for a minute.
+// `tests/run long goals` also fails on a freeze between running renditions, and tests two viewers on one link.
 import assert from 'node:assert/strict';
 import path from 'node:path';
 import { after, before, test } from 'node:test';
