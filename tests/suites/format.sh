@@ -11,7 +11,7 @@ run_format() {
 
 # run_prettier --check|--write
 run_prettier() {
-  "$NPM_BIN/prettier" "$1" --config tests/lint/prettier.json --log-level warn '**/*.{js,mjs,d.ts}' "!$BUNDLE"
+  "$NPM_BIN/prettier" "$1" --config tests/lint/prettier.json --log-level warn '**/*.{js,mjs,mts,d.ts}' "!$BUNDLE"
 }
 
 # Names are kept, so that stack traces can be read.

@@ -112,9 +112,9 @@ fn no_file_contains_a_machine_specific_path() {
         _ => format!("{start}rs/"),
     });
     let mut problems = Vec::new();
-    for path in
-        files(&[".rs", ".toml", ".md", ".js", ".mjs", ".json", ".css", ".html", ".lock", "run"])
-    {
+    for path in files(&[
+        ".rs", ".toml", ".md", ".js", ".mjs", ".json", ".css", ".html", ".lock", ".sh", "run",
+    ]) {
         let text = fs::read_to_string(&path).expect("UTF-8 text");
         for (number, line) in text.lines().enumerate() {
             // Ignore matches inside a URL, route or pattern.

@@ -1,0 +1,115 @@
+// Calls every operation of the API, as a customer's backend would. `schema.mts` is generated from the node's document.
+import assert from 'node:assert/strict';
+import createClient, { type Client, type Middleware } from 'openapi-fetch';
+import type { paths } from './schema.mjs';
+
+type Api = Client<paths>;
+
+/** What the test has set up. */
+export interface Scene {
+  url: string;
+  /** It is live, and has a backup encoder. */
+  stream: string;
+  /** Of a chat message in the stream's room. */
+  cursor: string;
+  relay: string;
+  until(what: string, probe: () => Promise<boolean>): Promise<unknown>;
+}
+
+function ok<T>({ data, error, response }: { data?: T; error?: unknown; response: Response }): T {
+  assert.ok(response.ok, `${response.url}: ${response.status} ${JSON.stringify(error)}`);
+  return data as T;
+}
+
+async function node(api: Api) {
+  ok(await api.GET('/api/v1/openapi.json'));
+  const { role, load } = ok(await api.GET('/api/v1/node'));
+  assert.equal(role satisfies 'origin' | 'relay', 'origin');
+  assert.ok(load.highest >= load.cpu);
+  assert.deepEqual(ok(await api.POST('/api/v1/node/reload')).needs_restart, []);
+  ok(await api.DELETE('/api/v1/tokens/{jti}', { params: { path: { jti: 'a/b' }, query: { expires: 1 } } }));
+  assert.equal(ok(await api.GET('/api/v1/sources')).sources[0]?.direction, 'pull');
+}
+
+async function ads(api: Api, { stream }: Scene) {
+  const params = { path: { stream } };
+  const body = { duration: '30s', mp4: 'https://ads.example/a.mp4' };
+  const { id } = ok(await api.POST('/api/v1/streams/{stream}/-/interstitials', { params, body }));
+  const { breaks } = ok(await api.GET('/api/v1/streams/{stream}/-/interstitials', { params }));
+  assert.equal(breaks[0]?.ads[0]?.duration_ms, 30_000);
+  ok(await api.DELETE('/api/v1/streams/{stream}/-/interstitials/{id}', { params: { path: { stream, id } } }));
+}
+
+async function streams(api: Api, { stream, until }: Scene) {
+  const params = { path: { stream } };
+  const { id } = ok(await api.POST('/api/v1/streams/{stream}/-/record', { params }));
+  await until('the recording is listed', async () => {
+    const { recordings } = ok(await api.GET('/api/v1/recordings', { params: { query: { stream, limit: 1 } } }));
+    return recordings[0]?.id === id;
+  });
+  await until('the stream has all its parts', async () => {
+    const { health, redundancy, recording, renditions } = ok(await api.GET('/api/v1/streams/{stream}', { params }));
+    return Boolean(health && redundancy && recording?.upload && renditions.length);
+  });
+  assert.equal(ok(await api.GET('/api/v1/streams')).streams[0]?.name, stream);
+  assert.equal(ok(await api.POST('/api/v1/streams/{stream}/-/record/pause', { params })).state, 'paused');
+  assert.equal(ok(await api.DELETE('/api/v1/streams/{stream}/-/record', { params })).state, 'finished');
+  const jpeg = ok(await api.GET('/api/v1/streams/{stream}/-/thumbnail.jpg', { params, parseAs: 'arrayBuffer' }));
+  assert.equal(new DataView(jpeg).getUint16(0), 0xffd8);
+  assert.equal(ok(await api.POST('/api/v1/streams/{stream}/-/switch', { params })).role, 'backup');
+  const missing = await api.GET('/api/v1/streams/{stream}', { params: { path: { stream: 'no/such' } } });
+  assert.equal(missing.error?.type, 'stream-not-found');
+}
+
+async function rooms(api: Api, { stream, cursor }: Scene) {
+  const room = { path: { stream } };
+  const [lot, poll] = [{ path: { stream, lot: '7/a' } }, { path: { stream, poll: 'next' } }];
+  const terms = { title: 'Clock', start: 1_000, currency: 'EUR', extend_by: '10s', closes_at: Date.now() + 3_600_000 };
+  const question = { question: 'Next?', choices: ['Clocks', 'Maps'] };
+  const ban = { path: { stream, subject: 'guest:Mallory' } };
+  ok(await api.PUT('/api/v1/rooms/{stream}/-/lots/{lot}', { params: lot, body: terms }));
+  ok(await api.PUT('/api/v1/rooms/{stream}/-/polls/{poll}', { params: poll, body: question }));
+  ok(await api.PUT('/api/v1/rooms/{stream}/-/product', { params: room, body: { title: 'Catalogue', price: 500 } }));
+  ok(await api.PUT('/api/v1/rooms/{stream}/-/slow-mode', { params: room, body: { interval: 2_000 } }));
+  ok(await api.PUT('/api/v1/rooms/{stream}/-/bans/{subject}', { params: ban }));
+  const state = ok(await api.GET('/api/v1/rooms/{stream}', { params: room }));
+  assert.deepEqual(
+    [state.lots[0]?.lot, state.polls[0]?.votes, state.product?.price, state.bans],
+    ['7/a', [0, 0], 500, ['guest:Mallory']],
+  );
+  assert.equal(ok(await api.GET('/api/v1/rooms', { params: { query: { limit: 1 } } })).rooms[0]?.open_lots, 1);
+  ok(await api.DELETE('/api/v1/rooms/{stream}/-/messages/{cursor}', { params: { path: { stream, cursor } } }));
+  ok(await api.DELETE('/api/v1/rooms/{stream}/-/bans/{subject}', { params: ban }));
+  ok(await api.DELETE('/api/v1/rooms/{stream}/-/product', { params: room }));
+  ok(await api.POST('/api/v1/rooms/{stream}/-/polls/{poll}/close', { params: poll }));
+  const { seq } = ok(await api.POST('/api/v1/rooms/{stream}/-/lots/{lot}/close', { params: lot }));
+  const log = ok(await api.GET('/api/v1/rooms/{stream}/-/log', { params: room, parseAs: 'text' }));
+  assert.equal(log.trim().split('\n').length, seq);
+  assert.ok(ok(await api.GET('/api/v1/cluster/backup', { parseAs: 'text' })).startsWith('backup.json'));
+  ok(await api.DELETE('/api/v1/rooms/{stream}', { params: { ...room, query: { force: true } } }));
+}
+
+async function cluster(api: Api, { stream, relay }: Scene) {
+  ok(await api.PUT('/api/v1/cluster/tree', { body: { gateways: 3 } }));
+  const { gateways, nodes } = ok(await api.GET('/api/v1/cluster'));
+  assert.deepEqual([gateways, nodes.length], [3, 2]);
+  const tree = { path: { stream }, query: { coming: 'all' } };
+  assert.equal(ok(await api.GET('/api/v1/cluster/tree/{stream}', { params: tree })).nodes[1]?.name, relay);
+  assert.ok(ok(await api.POST('/api/v1/cluster/join-tokens', { body: { role: 'relay', expires: '1m' } })).address);
+  const params = { path: { node: relay } };
+  ok(await api.PUT('/api/v1/cluster/nodes/{node}/drain', { params }));
+  ok(await api.DELETE('/api/v1/cluster/nodes/{node}/drain', { params }));
+  ok(await api.DELETE('/api/v1/cluster/nodes/{node}', { params }));
+}
+
+async function sessions(api: Api, { stream }: Scene) {
+  const [first] = ok(await api.GET('/api/v1/sessions', { params: { query: { stream } } })).sessions;
+  assert.ok(first);
+  ok(await api.DELETE('/api/v1/sessions/{session}', { params: { path: { session: first.id } } }));
+}
+
+export async function callEverything(scene: Scene, observer: Middleware) {
+  const api = createClient<paths>({ baseUrl: scene.url });
+  api.use(observer);
+  for (const part of [node, ads, streams, rooms, cluster, sessions]) await part(api, scene);
+}
