@@ -16,8 +16,6 @@ pub mod identity;
 pub mod membership;
 mod metric_help;
 pub mod raft;
-#[cfg(test)]
-mod sim;
 pub mod state;
 pub mod store;
 #[cfg(test)]
@@ -27,3 +25,11 @@ pub mod view;
 
 #[doc(hidden)]
 pub use metric_help::METRICS;
+
+/// What a simulation needs to put its own disks and network under Raft. Not a stable API.
+#[doc(hidden)]
+pub mod simulated {
+    pub use crate::store::checksum::unseal_value;
+    pub use crate::store::journal::{Done, Journal, MetaKey, Pending, Recovered, Write};
+    pub use crate::transport::raft_server::install;
+}

@@ -42,7 +42,8 @@ pub struct MembershipState {
 
 impl MembershipState {
     /// What an origin's Raft knows.
-    pub(crate) fn of(metrics: &RaftMetrics<TypeConfig>, view: Arc<View>) -> MembershipState {
+    #[doc(hidden)]
+    pub fn of(metrics: &RaftMetrics<TypeConfig>, view: Arc<View>) -> MembershipState {
         let membership = metrics.membership_config.membership();
         let matched = metrics.replication.iter().flatten();
         MembershipState {
@@ -77,7 +78,8 @@ pub enum Change {
 }
 
 impl Change {
-    pub(crate) fn for_raft(&self, voters: &BTreeSet<NodeId>) -> ChangeMembers<NodeId, PeerAddress> {
+    #[doc(hidden)]
+    pub fn for_raft(&self, voters: &BTreeSet<NodeId>) -> ChangeMembers<NodeId, PeerAddress> {
         let one = |node: &NodeId| BTreeSet::from([*node]);
         let at = |node: &NodeId, address: &String| {
             BTreeMap::from([(*node, PeerAddress { address: address.clone() })])

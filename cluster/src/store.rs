@@ -15,12 +15,14 @@
 //! keep the log short.
 
 pub(crate) mod attached;
-mod checksum;
+#[doc(hidden)]
+pub(crate) mod checksum;
 mod disk;
 mod disk_space;
 #[cfg(test)]
 mod full;
-mod journal;
+#[doc(hidden)]
+pub(crate) mod journal;
 mod log;
 mod machine;
 pub(crate) mod relay_cache;
@@ -33,11 +35,9 @@ use std::sync::Arc;
 use thiserror::Error;
 use tokio::sync::watch;
 
-#[cfg(test)]
-pub(crate) use self::checksum::unseal_value;
 pub(crate) use self::disk_space::DiskSpace;
 #[cfg(test)]
-pub(crate) use self::journal::Pending;
+use self::journal::Pending;
 pub(crate) use self::journal::{Done, Journal, MetaKey, Recovered, Write};
 pub use self::log::{LogReader, LogStore};
 pub use self::machine::{SnapshotBuilder, StateMachine};
@@ -126,7 +126,8 @@ impl Store {
     }
 
     /// Builds the store from a journal's recovered data.
-    pub(crate) fn recover(
+    #[doc(hidden)]
+    pub fn recover(
         journal: Arc<dyn Journal>,
         recovered: Recovered,
         folder: &Path,

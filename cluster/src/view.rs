@@ -96,7 +96,8 @@ impl View {
     }
 
     /// The underlying state.
-    pub(crate) fn directory(&self) -> &Directory {
+    #[doc(hidden)]
+    pub fn directory(&self) -> &Directory {
         &self.directory
     }
 

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Simulated clusters with faults, in virtual time (`cluster/src/sim.rs`).
+# Simulated clusters with faults, in virtual time (`tests/simulation`).
 # `day` has claims of streams; `sale` has bids, failing disks and an operator.
 
 declare -A SIMULATIONS=([day]=sim::a_bad_day [sale]=sim::sale::a_sale)
@@ -11,7 +11,7 @@ simulate() {
   ((${#NAMES[@]})) || NAMES=(day sale)
   for name in "${NAMES[@]}"; do
     step "simulation $name" \
-      cargo test --locked "$@" --package headwater-cluster --lib "${SIMULATIONS[$name]}" -- --nocapture
+      cargo test --locked "$@" --package headwater-simulation --lib "${SIMULATIONS[$name]}" -- --nocapture
   done
 }
 

@@ -37,7 +37,7 @@ pub(super) fn seal_value(key: u64, value: &impl Serialize) -> std::io::Result<Ve
 }
 
 /// Decodes the value of the record for `key`.
-pub(crate) fn unseal_value<T: DeserializeOwned>(key: u64, record: &[u8]) -> Result<T, String> {
+pub fn unseal_value<T: DeserializeOwned>(key: u64, record: &[u8]) -> Result<T, String> {
     let bytes = unseal(key, record).ok_or("its checksum is wrong")?;
     postcard::from_bytes(bytes).map_err(|e| format!("it cannot be read: {e}"))
 }

@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 /// A record outside the log.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) enum MetaKey {
+pub enum MetaKey {
     /// The vote.
     Vote,
     /// The commit index.
@@ -21,10 +21,10 @@ pub(crate) enum MetaKey {
 }
 
 impl MetaKey {
-    pub(crate) const ALL: [Self; 3] = [Self::Vote, Self::Committed, Self::Purged];
+    pub const ALL: [Self; 3] = [Self::Vote, Self::Committed, Self::Purged];
 
     /// The record's key in the file and in its checksum. No log entry has this index.
-    pub(crate) fn record_key(self) -> u64 {
+    pub fn record_key(self) -> u64 {
         u64::MAX
             - match self {
                 Self::Vote => 1,
@@ -36,7 +36,7 @@ impl MetaKey {
 
 /// An atomic write.
 #[derive(Debug)]
-pub(crate) enum Write {
+pub enum Write {
     /// Sets a record. [`MetaKey::Committed`] may be deferred until the next awaited write.
     Meta(MetaKey, Vec<u8>),
     /// Sets entries of the log.
@@ -48,22 +48,22 @@ pub(crate) enum Write {
 }
 
 /// Called once, when the write is durable or has failed.
-pub(crate) type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
+pub type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 /// Resolves when a write is queued or durable.
-pub(crate) type Pending = Pin<Box<dyn Future<Output = io::Result<()>> + Send>>;
+pub type Pending = Pin<Box<dyn Future<Output = io::Result<()>> + Send>>;
 
 /// The data found at startup.
 #[derive(Debug, Default, Clone)]
-pub(crate) struct Recovered {
-    pub(crate) meta: BTreeMap<MetaKey, Vec<u8>>,
+pub struct Recovered {
+    pub meta: BTreeMap<MetaKey, Vec<u8>>,
     /// By index.
-    pub(crate) log: BTreeMap<u64, Vec<u8>>,
-    pub(crate) snapshot: Option<Vec<u8>>,
+    pub log: BTreeMap<u64, Vec<u8>>,
+    pub snapshot: Option<Vec<u8>>,
 }
 
 /// A disk.
-pub(crate) trait Journal: Debug + Send + Sync + 'static {
+pub trait Journal: Debug + Send + Sync + 'static {
     /// Queues a write. The future resolves once it is queued, and `done` is called once it is
     /// durable. A write without `done` becomes durable with a later one.
     fn submit(&self, write: Write, done: Option<Done>) -> Pending;

@@ -120,7 +120,8 @@ impl StateMachine {
     }
 
     /// Gives `application` its part of the snapshot, and the batches from here on.
-    pub(crate) fn attach(&mut self, application: Arc<dyn Application>) -> io::Result<()> {
+    #[doc(hidden)]
+    pub fn attach(&mut self, application: Arc<dyn Application>) -> io::Result<()> {
         application.restore(&self.application.snapshot())?;
         self.application = Attached::Present(application);
         Ok(())

@@ -117,7 +117,8 @@ where
 /// but their acknowledgement is lost: the leader considers this node behind and purges those
 /// entries. openraft would rewind the log to the snapshot's end, which trips one of its debug
 /// assertions.
-pub(crate) async fn install<SM>(
+#[doc(hidden)]
+pub async fn install<SM>(
     raft: &Raft<TypeConfig, SM>,
     vote: Vote,
     snapshot: Snapshot,

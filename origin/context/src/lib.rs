@@ -12,6 +12,8 @@ pub mod metrics;
 pub mod problems;
 pub mod shared_map;
 pub mod stream_rules;
+#[cfg(feature = "testing")]
+pub mod testing;
 pub mod values;
 
 pub use capability::Capability;

@@ -14,7 +14,7 @@ const LAYERS: &[&[&str]] = &[
     &["origin/context"],
     CAPABILITIES,
     &["origin", "loadtest"],
-    &["tests"],
+    &["tests", "tests/simulation"],
 ];
 
 const CAPABILITIES: &[&str] = &[
@@ -49,10 +49,11 @@ fn manifest(folder: &str) -> toml::Table {
     text.parse().expect("valid TOML")
 }
 
-/// The workspace crates that a crate uses outside its tests, without `headwater-`.
-fn dependencies(folder: &str) -> BTreeSet<String> {
+/// The workspace crates in a table of a crate's manifest, without `headwater-`.
+fn listed(folder: &str, table: &str) -> BTreeSet<String> {
     let manifest = manifest(folder);
-    let names = manifest["dependencies"].as_table().unwrap().keys();
+    let names =
+        manifest.get(table).into_iter().flat_map(|table| table.as_table().expect("a table").keys());
     let ours = names.filter(|name| name.starts_with("headwater"));
     ours.map(|name| name.strip_prefix("headwater-").unwrap_or("origin").to_owned()).collect()
 }
@@ -62,7 +63,8 @@ fn a_crate_depends_only_on_lower_layers() {
     let mut below = BTreeSet::new();
     for layer in LAYERS {
         for folder in *layer {
-            let upward: Vec<_> = dependencies(folder).difference(&below).cloned().collect();
+            let upward: Vec<_> =
+                listed(folder, "dependencies").difference(&below).cloned().collect();
             assert!(upward.is_empty(), "{folder} depends on {upward:?}");
         }
         below.extend(layer.iter().map(|folder| folder.trim_start_matches("origin/").to_owned()));
@@ -72,7 +74,7 @@ fn a_crate_depends_only_on_lower_layers() {
 #[test]
 fn the_cores_know_no_more_than_they_must() {
     for (folder, expected) in NARROW {
-        assert_eq!(Vec::from_iter(dependencies(folder)), *expected, "{folder}");
+        assert_eq!(Vec::from_iter(listed(folder, "dependencies")), *expected, "{folder}");
     }
 }
 
@@ -82,4 +84,9 @@ fn every_crate_is_drawn() {
     let members = workspace["workspace"]["members"].as_array().unwrap();
     let members: BTreeSet<_> = members.iter().filter_map(toml::Value::as_str).collect();
     assert_eq!(members, LAYERS.concat().into_iter().collect());
+}
+
+#[test]
+fn the_cluster_knows_nothing_above_it_even_in_its_tests() {
+    assert_eq!(listed("cluster", "dev-dependencies"), BTreeSet::new());
 }

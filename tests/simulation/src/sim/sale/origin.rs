@@ -19,10 +19,10 @@ use super::super::Options;
 use super::super::net::{Process, Raft};
 use super::super::node::SimNode;
 use super::{Bug, Saleroom};
-use crate::application::Application;
-use crate::command::{Answer, Command};
-use crate::id::{NodeId, WallTime};
-use crate::membership::{Change, MembershipState, next_change, successor};
+use headwater_cluster::application::Application;
+use headwater_cluster::command::{Answer, Command};
+use headwater_cluster::id::{NodeId, WallTime};
+use headwater_cluster::membership::{Change, MembershipState, next_change, successor};
 
 /// As `[cluster] propose_within`.
 const PROPOSE_WITHIN: Duration = Duration::from_secs(2);

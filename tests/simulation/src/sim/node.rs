@@ -11,13 +11,13 @@ use tokio::sync::watch;
 use super::disk::SimDisk;
 use super::net::{Factory, Net, Raft};
 use super::{Options, Rng};
-use crate::application::Application;
-use crate::claim::Progress;
-use crate::command::{NodeInfo, Role};
-use crate::id::{Incarnation, NodeId, NodeName, Region, WallTime};
-use crate::raft::safe_config;
-use crate::store::Store;
-use crate::view::View;
+use headwater_cluster::application::Application;
+use headwater_cluster::claim::Progress;
+use headwater_cluster::command::{NodeInfo, Role};
+use headwater_cluster::id::{Incarnation, NodeId, NodeName, Region, WallTime};
+use headwater_cluster::raft::safe_config;
+use headwater_cluster::store::Store;
+use headwater_cluster::view::View;
 
 /// A process's state for a stream that it owns; lost in a crash.
 #[derive(Clone, Debug)]

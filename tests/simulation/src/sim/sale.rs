@@ -4,7 +4,7 @@
 //! At the end every origin must hold every receipt's entry in a synced file, the receiver must have
 //! every closing, no lot may have closed in an outage, and an earlier cluster's log must still be there.
 //!
-//! `SIM_SEEDS=10000 cargo test --release -p headwater-cluster --lib sim::sale::a_sale -- --nocapture`
+//! `tests/run long simulation sale` runs many seeds.
 
 mod audit;
 mod faults;
@@ -25,8 +25,8 @@ use self::origin::Origin;
 use super::net::Net;
 use super::world::World;
 use super::{FAILURES_MAX, Outcome, Rng, env, run_days, simulate};
-use crate::id::NodeId;
-use crate::raft::PeerAddress;
+use headwater_cluster::id::NodeId;
+use headwater_cluster::raft::PeerAddress;
 
 const STEP: Duration = Duration::from_millis(25);
 /// Ten seconds.
@@ -203,15 +203,12 @@ async fn day(seed: u64, bug: Option<Bug>) -> Result<Tally, String> {
 
 #[test]
 fn a_sale_loses_nothing_to_disks_and_operators() {
-    let seeds = match env("SIM_SEED") {
-        Some(seed) => (seed, 1),
-        None => (env("SIM_FIRST").unwrap_or(0), env("SIM_SEEDS").unwrap_or(16)),
-    };
+    let seeds = (env("SIM_FIRST").unwrap_or(0), env("SIM_SEEDS").unwrap_or(16));
     for _ in 0..env("SIM_REPEAT").unwrap_or(1) {
         let Outcome { passed, total, failures } =
             run_days(seeds, FAILURES_MAX, |seed| simulate(day(seed, None)), Tally::add);
         println!("{passed} of {} seeds from {} passed: {total:?}", seeds.1, seeds.0);
-        assert_eq!(failures, [], "replay with SIM_SEED=n SIM_REPEAT=50");
+        assert_eq!(failures, [], "replay: tests/run long replay sale --seed=N");
         assert!(total.bids > 0);
     }
 }
@@ -222,7 +219,7 @@ fn must_be_caught(bug: Bug, first: u64, words: &str) {
         Err(error) if error.contains(words) => Err(error),
         _ => Ok(()),
     };
-    let seeds = (first, env("SIM_BUG_SEEDS").unwrap_or(400));
+    let seeds = (first, super::BUG_SEEDS_MAX);
     let Outcome { failures, .. } = run_days(seeds, 1, planted, |(), ()| {});
     let (seed, error) = failures.first().unwrap_or_else(|| panic!("no seed caught {bug:?}"));
     let healthy = simulate(day(*seed, None));

@@ -14,10 +14,10 @@ use super::Rng;
 use super::check::Ledger;
 use super::net::{CallError, Net, Process, Raft};
 use super::node::{Owned, SimNode};
-use crate::claim::Progress;
-use crate::command::{Answer, Command};
-use crate::id::{NodeId, WallTime};
-use crate::view::View;
+use headwater_cluster::claim::Progress;
+use headwater_cluster::command::{Answer, Command};
+use headwater_cluster::id::{NodeId, WallTime};
+use headwater_cluster::view::View;
 
 pub(super) struct World {
     pub(super) ledger: Mutex<Ledger>,

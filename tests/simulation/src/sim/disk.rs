@@ -9,9 +9,11 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::Rng;
-use crate::id::NodeId;
-use crate::raft::{Entry, Vote};
-use crate::store::{Done, Journal, MetaKey, Pending, Recovered, Write, unseal_value};
+use headwater_cluster::id::NodeId;
+use headwater_cluster::raft::{Entry, Vote};
+use headwater_cluster::simulated::{
+    Done, Journal, MetaKey, Pending, Recovered, Write, unseal_value,
+};
 
 /// A node's disk; it outlives the node's processes.
 #[derive(Clone, Debug)]

@@ -10,9 +10,9 @@ use serde_json::Value;
 
 use super::Rng;
 use super::world::World;
-use crate::application::Application;
-use crate::command::{Answer, Command};
-use crate::id::WallTime;
+use headwater_cluster::application::Application;
+use headwater_cluster::command::{Answer, Command};
+use headwater_cluster::id::WallTime;
 
 /// The real rules. The log is part of the state here, in place of a file.
 #[derive(Default)]

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::people::{BID_ROOMS, TIMED_ROOM};
 use super::{Saleroom, Tally};
-use crate::id::NodeId;
+use headwater_cluster::id::NodeId;
 
 /// Messages that were under way when an outage began still arrive.
 const IN_FLIGHT_MS: u64 = 100;

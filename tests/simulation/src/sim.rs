@@ -9,13 +9,9 @@
 //! and the log of an auction must agree with its receipts (`bidders`). `sale` has days of its own, with
 //! the rooms' files and an operator.
 //!
-//! The nightly run continues after a failure and lists all failed seeds:
-//! `SIM_SEEDS=10000 cargo test --release -p headwater-cluster --lib sim::a_bad_day -- --nocapture`
-//!
-//! `SIM_SEED=n` runs one seed, and `SIM_TRACE=1` prints its disk writes. A seed fixes faults,
-//! network, disks, workload and election timeouts, but not openraft's tick phase or the polling
-//! order of tokio's `select!`. A failure may therefore need several runs to reproduce
-//! (`SIM_REPEAT=50`).
+//! `tests/run long simulation day` runs many seeds, and lists all that fail. `tests/run long replay
+//! day --seed=N` repeats one: a seed fixes faults, network, disks, workload and election timeouts,
+//! but not openraft's tick phase or the polling order of tokio's `select!`.
 
 mod bidders;
 mod chaos;
@@ -35,6 +31,8 @@ use self::chaos::Report;
 
 /// A run stops after this many failed seeds: enough to see what they have in common.
 const FAILURES_MAX: usize = 20;
+/// A planted bug must show within this many seeds.
+const BUG_SEEDS_MAX: u64 = 400;
 
 /// The scenario and planted bugs of a run.
 #[derive(Clone, Copy, Debug, Default)]
@@ -132,7 +130,7 @@ fn run_seeds(first: u64, count: u64, options: Options, failures_max: usize) -> O
     run_days((first, count), failures_max, |seed| run(seed, options), Report::add)
 }
 
-/// Runs seeds on all cores (or `SIM_THREADS`) until `failures_max` have failed.
+/// Runs seeds on all cores until `failures_max` have failed.
 fn run_days<R: Default + Send>(
     (first, count): (u64, u64),
     failures_max: usize,
@@ -142,9 +140,8 @@ fn run_days<R: Default + Send>(
     let next = AtomicU64::new(first);
     let outcome = Mutex::new(Outcome::<R>::default());
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let threads = env("SIM_THREADS").map_or(cores, |threads| usize::try_from(threads).unwrap());
     std::thread::scope(|scope| {
-        for _ in 0..threads {
+        for _ in 0..cores {
             scope.spawn(|| {
                 loop {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
@@ -176,10 +173,7 @@ fn run_days<R: Default + Send>(
 
 #[test]
 fn a_bad_day_breaks_no_rule_and_all_settles() {
-    let (first, count) = match env("SIM_SEED") {
-        Some(seed) => (seed, 1),
-        None => (env("SIM_FIRST").unwrap_or(0), env("SIM_SEEDS").unwrap_or(16)),
-    };
+    let (first, count) = (env("SIM_FIRST").unwrap_or(0), env("SIM_SEEDS").unwrap_or(16));
     for _ in 0..env("SIM_REPEAT").unwrap_or(1) {
         let Outcome { passed, total, failures } =
             run_seeds(first, count, Options::default(), FAILURES_MAX);
@@ -187,8 +181,7 @@ fn a_bad_day_breaks_no_rule_and_all_settles() {
         if let Some((seed, error)) = failures.first() {
             let seeds: Vec<u64> = failures.iter().map(|(seed, _)| *seed).collect();
             panic!(
-                "seeds {seeds:?} failed; {seed}: {error}\nreplay: SIM_SEED={seed} SIM_REPEAT=50 \
-                 cargo test -p headwater-cluster --lib sim::a_bad_day -- --nocapture"
+                "seeds {seeds:?} failed; {seed}: {error}\nreplay: tests/run long replay day --seed={seed}"
             );
         }
     }
@@ -197,7 +190,7 @@ fn a_bad_day_breaks_no_rule_and_all_settles() {
 /// Runs seeds with a planted bug until one detects it; `first` is a seed known to do so. That seed
 /// must pass without the bug, or it has detected something else.
 fn must_be_caught(first: u64, options: Options) {
-    let most = env("SIM_BUG_SEEDS").unwrap_or(400);
+    let most = BUG_SEEDS_MAX;
     let Outcome { total, failures, .. } = run_seeds(first, most, options, 1);
     let Some((seed, error)) = failures.first() else {
         panic!("{most} seeds did not detect the bug: {total:?}");

@@ -11,10 +11,10 @@ use super::linear::{Call, Op, Outcome};
 use super::net::Process;
 use super::node::Owned;
 use super::world::World;
-use crate::claim::{ClaimRequest, Claiming, Step};
-use crate::command::{Answer, Claim, Command, Extension, Grant, Refusal, Stop};
-use crate::id::Incarnation;
-use crate::state::{Owner, RESERVE_GROUPS};
+use headwater_cluster::claim::{ClaimRequest, Claiming, Step};
+use headwater_cluster::command::{Answer, Claim, Command, Extension, Grant, Refusal, Stop};
+use headwater_cluster::id::Incarnation;
+use headwater_cluster::state::{Owner, RESERVE_GROUPS};
 
 /// How long a session tries to get its stream.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(3);
@@ -93,7 +93,8 @@ impl Session {
                             (node, world.ask_progress(from, node, stream, epoch).await)
                         });
                     }
-                    let within = tokio::time::Instant::now() + crate::claim::QUERY_TIMEOUT;
+                    let within =
+                        tokio::time::Instant::now() + headwater_cluster::claim::QUERY_TIMEOUT;
                     while let Ok(Some(Ok((node, progress)))) =
                         tokio::time::timeout_at(within, asked.join_next()).await
                     {

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use headwater_media::id::{Epoch, GroupSeq, SessionId, StreamName};
 
 use super::linear::{self, Call};
-use crate::command::Grant;
-use crate::state::Owner;
-use crate::view::View;
+use headwater_cluster::command::Grant;
+use headwater_cluster::state::Owner;
+use headwater_cluster::view::View;
 
 /// Everything that was acknowledged or published.
 #[derive(Default)]

@@ -15,9 +15,9 @@ use super::node::SimNode;
 use super::publisher::Session;
 use super::world::World;
 use super::{Options, Rng, bidders};
-use crate::command::{Command, NodeState};
-use crate::id::{Incarnation, NodeId};
-use crate::raft::PeerAddress;
+use headwater_cluster::command::{Command, NodeState};
+use headwater_cluster::id::{Incarnation, NodeId};
+use headwater_cluster::raft::PeerAddress;
 
 /// Virtual time per step.
 const STEP: Duration = Duration::from_millis(25);

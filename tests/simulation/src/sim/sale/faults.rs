@@ -11,7 +11,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use super::super::net::Conditions;
 use super::people::BID_ROOMS;
 use super::{Bug, Saleroom, audit};
-use crate::id::NodeId;
+use headwater_cluster::id::NodeId;
 
 const SYNC_DELAY: Duration = Duration::from_millis(4);
 

@@ -6,8 +6,8 @@ use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::Instant;
 
 use super::{Bug, Saleroom, audit};
-use crate::command::{Answer, Command};
-use crate::id::NodeId;
+use headwater_cluster::command::{Answer, Command};
+use headwater_cluster::id::NodeId;
 
 pub(super) async fn run(sale: Arc<Saleroom>, count: u64, until: Instant) {
     sale.pause(200, 3_000).await;

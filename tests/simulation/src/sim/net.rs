@@ -17,10 +17,10 @@ use openraft::{RaftNetworkFactory, RaftNetworkV2};
 use parking_lot::Mutex;
 
 use super::Rng;
-use crate::id::NodeId;
-use crate::raft::{PeerAddress, Snapshot, SnapshotData, TypeConfig, Vote};
-use crate::store::StateMachine;
-use crate::transport::raft_server::install;
+use headwater_cluster::id::NodeId;
+use headwater_cluster::raft::{PeerAddress, Snapshot, SnapshotData, TypeConfig, Vote};
+use headwater_cluster::simulated::install;
+use headwater_cluster::store::StateMachine;
 
 pub(super) type Raft = openraft::Raft<TypeConfig, StateMachine>;
 

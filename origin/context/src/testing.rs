@@ -1,0 +1,149 @@
+//! A node without sockets, on which a capability's routes and tasks are tested within its own crate.
+#![allow(clippy::unwrap_used, reason = "for tests")]
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::{Body, to_bytes};
+use headwater_access::Access;
+use headwater_cluster::cluster::{Cluster, ClusterOptions};
+use headwater_config::{Schema, Tree};
+use headwater_hls::packager::Packager;
+use headwater_http::Peer;
+use headwater_http::api::Api;
+use headwater_live::clock::Clock;
+use headwater_live::ingest::Publisher;
+use headwater_live::ownership::Standalone;
+use headwater_live::sessions::{Role, SessionHandle, SessionInfo, Sessions};
+use headwater_live::streams::Streams;
+use headwater_media::Broadcast;
+use headwater_relay::pulls::Pulls;
+use headwater_transcode::audio::AudioBridges;
+use http::Request;
+use serde_json::Value;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tower::ServiceExt as _;
+
+use crate::stream_rules::StreamRules;
+use crate::{Capability, Context};
+
+/// An operator on the node's own machine, and a client elsewhere.
+pub const OPERATOR: &str = "127.0.0.1:1";
+pub const STRANGER: &str = "203.0.113.7:1";
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A cluster of one in a temporary folder. Its streams are not in the cluster's directory.
+pub struct TestNode {
+    pub context: Arc<Context>,
+    pub rules: StreamRules,
+    schemas: Vec<Schema>,
+    current: watch::Sender<Arc<Tree>>,
+    router: Router,
+    tasks: JoinSet<()>,
+    folder: PathBuf,
+}
+
+impl TestNode {
+    /// With the configuration `toml`.
+    pub async fn start(schemas: &[Schema], toml: &str) -> Self {
+        static STARTED: AtomicU32 = AtomicU32::new(0);
+        let (process, number) = (std::process::id(), STARTED.fetch_add(1, Ordering::Relaxed));
+        let folder = std::env::temp_dir().join(format!("headwater-capability-{process}-{number}"));
+        let mut config = Tree::parse(schemas, toml).unwrap();
+        config.general.data.clone_from(&folder);
+        let options =
+            ClusterOptions::alone(&folder, "test".parse().unwrap(), config.cluster.region.clone());
+        let cluster = Box::pin(Cluster::open(options)).await.unwrap();
+        let (clock, access) = (Clock::start(), Access::new(config.auth.open));
+        let startup = Arc::new(config);
+        let (current, reloads) = watch::channel(Arc::clone(&startup));
+        let rules = StreamRules::new(cluster.clone(), reloads.clone());
+        let context = Arc::new(Context {
+            startup,
+            reloads,
+            clock,
+            access,
+            cluster,
+            streams: Streams::new(
+                clock,
+                Default::default(),
+                Standalone::new(),
+                Pulls::new(Default::default()),
+            ),
+            sessions: Sessions::new(clock, 100),
+            packager: Packager::new(Default::default()),
+            bridges: AudioBridges::new(clock, Default::default(), Arc::new(|_: &Broadcast| None)),
+            client: Default::default(),
+            health: Default::default(),
+            closing: Default::default(),
+        });
+        let (router, tasks) = Default::default();
+        Self { context, rules, schemas: schemas.to_vec(), current, router, tasks, folder }
+    }
+
+    /// Serves a capability's routes and operations, and runs it.
+    pub fn serve(&mut self, capability: Arc<dyn Capability>) {
+        let mut api = Api::default();
+        Arc::clone(&capability).api(&mut api);
+        self.router =
+            api.into_router(&self.context.access, TIMEOUT).merge(Arc::clone(&capability).routes());
+        self.tasks.spawn(capability.run());
+    }
+
+    /// Replaces the configuration.
+    pub fn reload(&self, capability: &dyn Capability, toml: &str) {
+        let new = Arc::new(Tree::parse(&self.schemas, toml).unwrap());
+        let old = self.current.send_replace(Arc::clone(&new));
+        capability.reloaded(&old, &new);
+    }
+
+    /// Makes a stream live, without media, until the result is dropped.
+    pub async fn publish(&self, stream: &str) -> (Publisher, SessionHandle) {
+        let (stream, peer) = (stream.parse().unwrap(), OPERATOR.parse().unwrap());
+        let info = SessionInfo { role: Role::Publisher, protocol: "test", stream, peer };
+        let session = self.context.sessions.open(info).unwrap();
+        (self.context.streams.publish(&session.info().stream, &session).await.unwrap(), session)
+    }
+
+    /// The status and the JSON of the answer to a request such as `GET /api/v1/sources`.
+    pub async fn send(&self, peer: &str, request: &str, body: &str) -> (u16, Value) {
+        let (method, path) = request.split_once(' ').unwrap();
+        let request = Request::builder()
+            .method(method)
+            .uri(path)
+            .header("host", "localhost")
+            .header("content-type", "application/json")
+            .extension(Peer(peer.parse::<SocketAddr>().unwrap()));
+        let request = request.body(Body::from(body.to_owned())).unwrap();
+        let response = self.router.clone().oneshot(request).await.unwrap();
+        let status = response.status().as_u16();
+        let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
+        (status, serde_json::from_slice(&body).unwrap_or_default())
+    }
+
+    /// Repeats an operator's request until its answer fits, and returns that.
+    pub async fn until(&self, request: &str, fits: impl Fn(&Value) -> bool) -> Value {
+        let deadline = tokio::time::Instant::now() + TIMEOUT;
+        loop {
+            let (_, answer) = self.send(OPERATOR, request, "").await;
+            if fits(&answer) {
+                return answer;
+            }
+            assert!(tokio::time::Instant::now() < deadline, "{request} still answers {answer}");
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    }
+}
+
+impl Drop for TestNode {
+    fn drop(&mut self) {
+        if let Err(error) = std::fs::remove_dir_all(&self.folder) {
+            tracing::warn!(%error, "cannot remove a test's folder");
+        }
+    }
+}
