@@ -8,6 +8,8 @@ mod api;
 mod config;
 mod metric_help;
 mod schedule;
+#[cfg(test)]
+mod tests;
 mod vast;
 
 pub use self::config::{Ads, SCHEMA};

@@ -1,6 +1,8 @@
 //! What a section is, and the macro that declares one.
 
+use std::any::Any;
 use std::fmt;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 
 use crate::{Input, Value};
 
@@ -66,8 +68,13 @@ pub fn within<T: Value + PartialOrd>(
     Err(refusal::<T>(input, &range))
 }
 
+/// Mere data. A tree of it has the same auto traits as a struct of its sections.
+pub trait Plain: Any + fmt::Debug + Send + Sync + UnwindSafe + RefUnwindSafe {}
+
+impl<T: Any + fmt::Debug + Send + Sync + UnwindSafe + RefUnwindSafe> Plain for T {}
+
 /// A section that can be repeated, such as `[[auth.keys]]`.
-pub trait List: Section + Default + Clone + PartialEq + fmt::Debug + Send + Sync + 'static {
+pub trait List: Section + Plain + Default + Clone + PartialEq {
     /// Checks the section as a whole.
     ///
     /// # Errors
@@ -122,6 +129,7 @@ macro_rules! section {
         $(#[doc = $section_doc])*
         $(#[$attribute])?
         #[derive(Clone, PartialEq, Debug)]
+        #[allow(unreachable_pub, reason = "a section that only its own crate reads")]
         pub struct $name {
             $($(#[doc = $doc])* pub $key: $ty,)*
         }

@@ -1,11 +1,11 @@
 //! Reads the sections that can be repeated, such as `[[auth.keys]]`.
 
 use std::any::Any;
-use std::fmt;
 
 use toml::de::DeValue;
 
 use crate::read::{Notes, full_key};
+use crate::section::Plain;
 use crate::{Input, List, Origin, Section, key};
 
 /// The TOML of a list, and where it stands.
@@ -17,7 +17,7 @@ pub(crate) struct ListInput<'a> {
 }
 
 /// The repeated sections of any one type.
-pub(crate) trait AnyList: Any + fmt::Debug + Send + Sync {
+pub(crate) trait AnyList: Plain {
     /// A section with the defaults.
     fn example(&self) -> Box<dyn Section>;
     fn replace(&mut self, input: ListInput<'_>, notes: &mut Notes);

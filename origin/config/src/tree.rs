@@ -3,13 +3,13 @@
 use std::any::Any;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
-use std::fmt;
 use std::time::Duration;
 
 use headwater_media::StreamName;
 
 use crate::node::*;
 use crate::read::full_key;
+use crate::section::Plain;
 use crate::tables::AnyList;
 use crate::{Findings, List, Section, matches_any};
 
@@ -25,12 +25,12 @@ pub struct Schema {
 }
 
 /// A section of any type.
-trait AnySection: Section + Any + fmt::Debug + Send + Sync {
+trait AnySection: Section + Plain {
     fn boxed(&self) -> Box<dyn AnySection>;
     fn equals(&self, other: &dyn Any) -> bool;
 }
 
-impl<T: Section + Any + Clone + PartialEq + fmt::Debug + Send + Sync> AnySection for T {
+impl<T: Section + Plain + Clone + PartialEq> AnySection for T {
     fn boxed(&self) -> Box<dyn AnySection> {
         Box::new(self.clone())
     }
@@ -143,7 +143,7 @@ impl Tree {
     /// Adds a capability's section, or replaces it.
     pub fn add_section<T>(&mut self, section: T)
     where
-        T: Section + Any + Clone + PartialEq + fmt::Debug + Send + Sync,
+        T: Section + Plain + Clone + PartialEq,
     {
         let mut sections = self.added.sections.iter_mut();
         match sections.find_map(|known| (&mut **known as &mut dyn Any).downcast_mut()) {
@@ -217,5 +217,74 @@ impl Tree {
     /// Whether any client may publish and play every stream.
     pub fn is_open(&self) -> bool {
         self.auth.open && self.rules.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Sources, reference, section};
+
+    section! {
+        /// A capability's keys in a table of the node.
+        More ["limits"] {
+            /// How many.
+            widgets: u32 = 1, in (1, 9);
+        }
+    }
+
+    section! {
+        /// A capability's list.
+        Widget ["widgets"] {
+            /// Its name.
+            name: Option<String> = None;
+        }
+    }
+
+    impl List for Widget {
+        fn validate(&self, _: &[Self], _: &mut Vec<String>) -> Result<(), String> {
+            self.name.as_ref().map(drop).ok_or_else(|| "`name` is missing".into())
+        }
+    }
+
+    const SCHEMA: Schema = Schema {
+        add: |tree| {
+            tree.add_section(More::default());
+            tree.add_list(Vec::<Widget>::new());
+        },
+        check: |tree, findings| {
+            let is_over = tree.list::<Widget>().len() > tree.section::<More>().widgets as usize;
+            findings.error_if(is_over, "widgets", "are too many");
+        },
+        reloaded: &[],
+    };
+
+    #[test]
+    fn a_capability_adds_keys_lists_and_checks_from_outside() {
+        let file =
+            Some(("f", "[limits]\nstreams = 5\n[[widgets]]\nname = 'a'\n[[widgets]]\nname = 'b'"));
+        let read =
+            |variables| Tree::read(&[SCHEMA], Sources { file, variables, ..Sources::default() });
+        assert_eq!(read(vec![]).unwrap_err().to_string(), "f:3: widgets: are too many");
+        let tree = read(vec![("HEADWATER_LIMITS__WIDGETS".into(), "2".into())]).unwrap();
+        assert_eq!(
+            (tree.limits.streams, tree.section::<More>().widgets, tree.list::<Widget>().len()),
+            (5, 2, 2)
+        );
+        let defaults = Tree::new(&[SCHEMA]);
+        assert_eq!(
+            Vec::from_iter(tree.differences(&defaults)),
+            ["limits.streams", "limits.widgets"]
+        );
+        assert_eq!(tree, tree.clone());
+        assert!(Tree::parse(&[], "[limits]\nwidgets = 2").is_err());
+    }
+
+    #[test]
+    fn the_reference_has_each_table_once_and_reads_back_as_the_defaults() {
+        let defaults = Tree::new(&[SCHEMA]);
+        let text = reference(&defaults, &["", "limits"]);
+        assert!(text.contains("# How many.\nwidgets = 1\n") && text.contains("# [[widgets]]"));
+        assert!(Tree::parse(&[SCHEMA], &text).unwrap().differences(&defaults).is_empty());
     }
 }

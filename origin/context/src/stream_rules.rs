@@ -64,10 +64,13 @@ impl Selector for StreamName {
     }
 }
 
-/// One node's rules of one kind. The streams are `None` if they cannot be read.
+/// A rule with its streams, which are `None` if they cannot be read.
+type Stored<R> = (Option<<R as Rule>::Streams>, Result<R, Unreadable>);
+
+/// One node's rules of one kind.
 struct Entry<R: Rule> {
     node: NodeId,
-    rules: Vec<(Option<R::Streams>, Result<R, Unreadable>)>,
+    rules: Vec<Stored<R>>,
 }
 
 impl<R: Rule> Entry<R> {

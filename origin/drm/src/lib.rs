@@ -12,6 +12,8 @@ mod keys;
 mod metric_help;
 mod rules;
 mod systems;
+#[cfg(test)]
+mod tests;
 
 use std::sync::Arc;
 

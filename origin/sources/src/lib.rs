@@ -9,6 +9,8 @@ mod metric_help;
 mod redundancy;
 mod remote_url;
 mod remotes;
+#[cfg(test)]
+mod tests;
 
 pub use self::config::{Backups, Pull, Push, SCHEMA};
 pub use self::metric_help::METRICS;

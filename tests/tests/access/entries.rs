@@ -198,7 +198,7 @@ fn routes_in(folder: &std::path::Path) -> Vec<String> {
     for path in std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
         if path.is_dir() && !path.ends_with("web") && !path.ends_with("tests") {
             routes.extend(routes_in(&path));
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
+        } else if path.extension().is_some_and(|kind| kind == "rs") && !path.ends_with("tests.rs") {
             let source = std::fs::read_to_string(path).unwrap();
             let calls = source
                 .split(".route(")

@@ -1,4 +1,5 @@
-//! Every public path of the first release. The test is that this file compiles: never remove a path.
+//! Every public path of the first release, and the node's of the second. The test is that this file
+//! compiles: never remove a path.
 #![allow(deprecated, unused_imports, reason = "names old items without using them")]
 
 #[rustfmt::skip]
@@ -248,3 +249,36 @@ fn released_struct_literals_compile() {
     };
     let _ = Auth { open: false };
 }
+
+#[rustfmt::skip]
+const _: () = {
+    { use headwater::config::{Acme, AcmeChallenge, Ads, Auth, AuthKey, AuthRule, AuthUser, BaseUrl,
+        BitRate, ByteSize, Cluster, Config, ConfigError, ConfigErrors, Country, Demo, Domain, Drm,
+        EncoderName, EventName, ExtendedAuth, ExtendedCluster, ExtendedConfig, ExtendedHls,
+        ExtendedIngest, ExtendedLimits, FlagValue, General, Header, Hls, HlsAudio, HostPort, Http,
+        HttpTls, HttpUrl, IceServer, Ingest, Input, KeyDoc, KeySupply, KeySystem, Limits, Log,
+        LogFilter, LogFormat, Media, NodeRole, Origin, PageOrigin, Passphrase, Pathway, Play,
+        PlayRule, Pull, Push, RawConfig, Reading, Record, Recording, Relay, RemoteUrl, Renditions,
+        Rooms, Rtmp, RtmpTls, SecondPublisher, Section, SetError, Srt, Steering, StorageOptions,
+        StreamGlob, Telemetry, Transcode, Value, WebRtc, Webhook, When, default_file}; }
+    { use headwater::http::{Addresses, App, Health, HlsAudio, Problem, Quorum, Routes,
+        SDP_BYTES_MAX, TlsAddresses, WebRtcSessions}; }
+    { use headwater::http::api::{ArrivalView, ClusterNodeView, ClusterView, HopView, JoinTokenView,
+        LoadView, NodeView, Quorum, ResolutionView, SessionList, SessionView, StreamList,
+        StreamView, TrackView, TreeNodeView, TreeView}; }
+    { use headwater::node::{Node, Record, Reloader, read_record}; }
+    { use headwater::bridge::{Bridge, BridgeParts, HopReport, TreeOverrides}; }
+    { use headwater::ownership::{Clustered, NewsQueue, StreamsHolder}; }
+    { use headwater::logging::{LogGuard, install}; }
+    { use headwater::fuzz::{credentials, hls_request, http_head, rtmp_session, srt_port}; }
+    { use headwater::metrics::{install, render, upkeep}; }
+    { use headwater::http::server::{HttpOptions, HttpServer, Local, Peer, Service}; }
+    { use headwater::whip::{WhipSink}; }
+};
+
+/// Programs may catch a panic around their use of a configuration.
+const _: fn() = || {
+    fn is_mere_data<T: Send + Sync + std::panic::UnwindSafe + std::panic::RefUnwindSafe>() {}
+    is_mere_data::<headwater::config::Config>();
+    is_mere_data::<headwater::config::Reading>();
+};

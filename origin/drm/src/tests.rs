@@ -1,0 +1,80 @@
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use headwater_context::stream_rules::StreamRules;
+use headwater_context::testing::{OPERATOR, STRANGER, TestNode};
+use serde_json::json;
+
+use crate::{ContentKeys, DrmService, SCHEMA};
+
+const LICENCE: &str = "POST /drm/clearkey?stream=paid";
+const ID: [u8; 16] = [0x11; 16];
+
+/// A static key that repeats one byte.
+fn with_key(byte: u8) -> String {
+    format!(
+        "[[drm]]\nstreams = 'paid'\nkeys = 'static:{}:{}'",
+        "11".repeat(16),
+        format!("{byte:02x}").repeat(16)
+    )
+}
+
+fn request(id: [u8; 16]) -> String {
+    json!({ "kids": [BASE64_URL_SAFE_NO_PAD.encode(id)] }).to_string()
+}
+
+async fn start(toml: &str) -> (TestNode, Arc<DrmService>) {
+    let mut node = TestNode::start(&[SCHEMA], toml).await;
+    let keys = ContentKeys::new(
+        node.rules.share(),
+        node.context.cluster.clone(),
+        node.context.client.clone(),
+    );
+    let drm = DrmService::new(&node.context, keys);
+    node.serve(drm.clone());
+    (node, drm)
+}
+
+#[tokio::test]
+async fn a_licence_has_the_key_of_the_current_configuration() {
+    let (node, drm) = start(&with_key(0xaa)).await;
+    for byte in [0xaa, 0xbb] {
+        node.reload(&*drm, &with_key(byte));
+        let (_, licence) = node.send(OPERATOR, LICENCE, &request(ID)).await;
+        let [id, key] = [ID, [byte; 16]].map(|bytes| BASE64_URL_SAFE_NO_PAD.encode(bytes));
+        assert_eq!(
+            licence,
+            json!({ "keys": [{ "kty": "oct", "kid": id, "k": key }], "type": "temporary" })
+        );
+    }
+}
+
+#[tokio::test]
+async fn no_licence_goes_to_a_stranger_or_for_another_key() {
+    let (node, _) = start(&with_key(0xaa)).await;
+    assert_eq!(node.send(STRANGER, LICENCE, &request(ID)).await.0, 401);
+    assert_eq!(node.send(OPERATOR, LICENCE, &request([7; 16])).await.1["type"], "key-not-found");
+    assert_eq!(node.send(OPERATOR, LICENCE, r#"{"kids":[]}"#).await.1["type"], "malformed-body");
+}
+
+#[tokio::test]
+async fn an_origin_stores_its_rule_without_the_key_until_a_reload_removes_it() {
+    let (mut node, drm) = start(&with_key(0xaa)).await;
+    let (cluster, paid) = (node.context.cluster.clone(), "paid".parse().unwrap());
+    let unused = StreamRules::new(cluster.clone(), node.context.reloads.clone());
+    tokio::spawn(std::mem::replace(&mut node.rules, unused).run());
+    let mut views = cluster.view();
+    let view =
+        views.wait_for(|view| view.shared("stream-rules/1").is_some()).await.unwrap().clone();
+    let stored = String::from_utf8_lossy(view.shared("stream-rules/1").unwrap());
+    assert!(
+        stored.starts_with(r#"{"drm":[[["paid"],{"scheme":"cbcs""#) && !stored.contains("170"),
+        "{stored}"
+    );
+    assert!(drm.keys.requires_encryption(&paid));
+
+    node.reload(&*drm, "");
+    views.wait_for(|view| view.shared("stream-rules/1").is_none()).await.unwrap();
+    assert!(!drm.keys.requires_encryption(&paid));
+}
