@@ -64,7 +64,7 @@ pub struct TreeView {
     pub depth: u32,
     /// The owner first, then each node after its parent.
     pub nodes: Vec<TreeNodeView>,
-    /// How the responding node receives the stream; `None` if it does not.
+    /// How the responding node receives the stream; null if it does not.
     pub coming: Option<ArrivalView>,
     /// The responding node's measurements of its hops.
     pub hops: Vec<HopView>,
@@ -74,7 +74,7 @@ pub struct TreeView {
 #[derive(Serialize, Clone, Debug, JsonSchema)]
 #[schemars(rename = "Coming")]
 pub struct ArrivalView {
-    /// The current parent, which may differ from the planned one. `None` on the owner and while
+    /// The current parent, which may differ from the planned one. Null on the owner and while
     /// searching.
     pub parent: Option<u64>,
     /// Payload bytes received.
@@ -178,7 +178,7 @@ pub struct TreeNodeView {
     pub state: &'static str,
     /// Hops from the owner.
     pub depth: u32,
-    /// Its planned parent; `None` for the owner.
+    /// Its planned parent; null for the owner.
     pub parent: Option<u64>,
     /// Its backup parent.
     pub second: Option<u64>,
@@ -189,7 +189,7 @@ pub struct TreeNodeView {
     pub reason: String,
     /// How many nodes pull from it.
     pub children: usize,
-    /// How it receives the stream; `None` if it does not or was not queried.
+    /// How it receives the stream; null if it does not or was not queried.
     pub coming: Option<ArrivalView>,
 }
 

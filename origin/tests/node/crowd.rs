@@ -48,7 +48,7 @@ fn is_in_own_network() -> bool {
     if !in_namespace("true").status().is_ok_and(|status| status.success()) {
         let why = "this test needs `unshare`, `ip` and the right to make namespaces";
         let may_skip = std::env::var("TESTS_MAY_SKIP").is_ok_and(|value| value == "1");
-        assert!(may_skip, "{why}; set TESTS_MAY_SKIP=1 to skip it");
+        assert!(may_skip, "{why}; run as root; `tests/run unit` skips this test for other users");
         eprintln!("SKIPPED: {why}");
         return false;
     }

@@ -134,9 +134,9 @@ impl<B> Call<B> {
 
     /// The path's `{name}`.
     pub fn name(&self, name: &str) -> Result<String, Problem> {
-        let value = self.values.iter().find(|(known, _)| *known == name);
-        let decoded = value.and_then(|(_, text)| percent_decode_str(text).decode_utf8().ok());
-        decoded.map(String::from).ok_or_else(|| errors::invalid(format!("`{name}` is not UTF-8")))
+        let is_text = percent_decode_str(self.parts.uri.path()).decode_utf8().is_ok();
+        let value = self.values.iter().find(|(known, _)| *known == name).filter(|_| is_text);
+        value.map(|(_, text)| text.clone()).ok_or_else(|| errors::invalid("the path is not UTF-8"))
     }
 
     /// A parameter of the query, if it is given.

@@ -13,6 +13,7 @@ use headwater_access::Access;
 use http::header::{ALLOW, CONTENT_TYPE, HeaderValue};
 use http::request::Parts;
 use http::{Method, StatusCode};
+use percent_encoding::percent_decode_str;
 
 use super::{Api, Call, Operation, document, template};
 use crate::cors::{ANY_ORIGIN, preflight};
@@ -56,7 +57,8 @@ impl Group {
         if is_options && self.operations.iter().any(|operation| operation.answers_preflight) {
             return preflight().await;
         }
-        let Some((path, values)) = self.template_of(parts.uri.path()) else {
+        let decoded = percent_decode_str(parts.uri.path()).decode_utf8_lossy();
+        let Some((path, values)) = self.template_of(&decoded) else {
             return if is_options {
                 StatusCode::NO_CONTENT.into_response()
             } else {

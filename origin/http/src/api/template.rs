@@ -1,7 +1,7 @@
 //! Matches paths against templates such as `/api/v1/rooms/{stream}/-/lots/{lot}`. A stream's name
 //! has slashes in the middle of a path, which the router cannot express.
 
-/// The names in a template, each with its part of the path, not yet decoded.
+/// The names in a template, each with its part of the decoded path.
 pub(super) type Values = Vec<(&'static str, String)>;
 
 const STREAM: &str = "{stream}";

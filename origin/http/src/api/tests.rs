@@ -62,7 +62,9 @@ async fn send(peer: &str, method: &str, path: &str, body: &str) -> (u16, String,
 
 #[tokio::test]
 async fn names_may_have_slashes_whether_or_not_a_client_escapes_them() {
-    for path in ["/rooms/a/b/-/lots/7/x", "/rooms/a%2Fb/-/lots/7%2Fx"] {
+    for path in
+        ["/rooms/a/b/-/lots/7/x", "/rooms/a%2Fb/-/lots/7%2Fx", "/rooms/a%2Fb%2F-%2Flots%2F7%2Fx"]
+    {
         let (status, _, lot) = send(OWN, "PUT", path, r#"{"start":5}"#).await;
         assert_eq!((status, lot), (201, json!({ "room": "a/b", "lot": "7/x", "start": 5 })));
     }
@@ -73,7 +75,7 @@ async fn names_may_have_slashes_whether_or_not_a_client_escapes_them() {
 async fn a_handler_runs_only_for_a_caller_with_the_right() {
     for (method, path) in [("GET", "/rooms/a"), ("HEAD", "/rooms/a"), ("PUT", "/rooms/a/-/lots/1")]
     {
-        assert_eq!(send("203.0.113.7:1", method, path, "{}").await.0, 403, "{method}");
+        assert_eq!(send("203.0.113.7:1", method, path, "{}").await.0, 401, "{method}");
     }
 }
 
@@ -88,7 +90,7 @@ async fn a_wrong_path_method_query_or_body_is_explained() {
     for (method, path, body, kind) in [
         ("GET", "/rooms/a?limit=x", "", "invalid-query"),
         ("PUT", "/rooms/a/-/lots/1", r#"{"other":1}"#, "invalid-request"),
-        ("PUT", "/rooms/a/-/lots/%ff", "{}", "invalid-request"),
+        ("POST", "/rooms/a/-/lots/%ff/close", "", "invalid-request"),
         ("PUT", "/rooms/%ff/-/lots/1", "{}", "invalid-stream-name"),
     ] {
         let (status, _, problem) = send(OWN, method, path, body).await;

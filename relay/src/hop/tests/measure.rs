@@ -1,5 +1,5 @@
 //! Measures the latency and overhead of a hop. Ignored by default, as it needs a quiet machine:
-//! `cargo nextest run -p headwater-relay --run-ignored only --no-capture`.
+//! `tests/run long hop`.
 
 use std::time::{Duration, Instant};
 
