@@ -238,7 +238,9 @@ impl AdService {
     pub(crate) async fn end(&self, stream: &StreamName, id: &str) -> Result<bool, ChangeError> {
         let now = self.context.clock.now();
         let end = |breaks: &mut Vec<AdBreak>| {
-            let Some(found) = breaks.iter().find(|it| it.id() == id) else { return false };
+            let Some(found) = breaks.iter().find(|ad_break| ad_break.id() == id) else {
+                return false;
+            };
             let cue = Cue::immediate(
                 found.event,
                 if found.start < now.0 { CueKind::In } else { CueKind::Cancel },
@@ -274,7 +276,7 @@ impl AdService {
             });
             self.change(stream, |breaks| set_ads(breaks, one, ads.clone(), now))
                 .await
-                .map_err(|it| it.to_string())
+                .map_err(|error| error.to_string())
         };
         let filled = filled.await.inspect_err(
             |why| tracing::warn!(%stream, why, "the ad server has failed, so a break has no ads"),
@@ -293,7 +295,8 @@ impl AdService {
         loop {
             tokio::time::sleep(EXPIRY_INTERVAL).await;
             let (now, all) = (self.context.clock.now(), self.breaks.borrow().clone());
-            let is_old = |it: &AdBreak| now.micros_since(it.end()) >= schedule::KEPT_MICROS;
+            let is_old =
+                |ad_break: &AdBreak| now.micros_since(ad_break.end()) >= schedule::KEPT_MICROS;
             for (stream, _) in all
                 .iter()
                 .filter(|(_, breaks)| self.context.cluster.is_leader() && breaks.iter().any(is_old))
@@ -317,17 +320,17 @@ fn set_ads(
 ) -> Option<AdBreak> {
     breaks
         .iter_mut()
-        .filter(|it| it.end() < now)
-        .flat_map(|it| &mut it.ads)
+        .filter(|ad_break| ad_break.end() < now)
+        .flat_map(|ad_break| &mut ad_break.ads)
         .for_each(|ad| ad.trackers.clear());
     let size = |ads: &[Ad]| serde_json::to_vec(ads).map_or(0, |json| json.len());
-    let used: usize = breaks.iter().map(|it| size(&it.ads)).sum();
+    let used: usize = breaks.iter().map(|ad_break| size(&ad_break.ads)).sum();
     while used + size(&ads) > ADS_BYTES_MAX && ads.pop().is_some() {
         tracing::warn!(
             "an ad is left out of a break: the URLs of a stream's ads may have {ADS_BYTES_MAX} bytes"
         );
     }
-    let found = breaks.iter_mut().find(|it| it.id() == which.id())?;
+    let found = breaks.iter_mut().find(|ad_break| ad_break.id() == which.id())?;
     found.ads = ads;
     Some(found.clone())
 }

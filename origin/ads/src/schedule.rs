@@ -31,11 +31,12 @@ pub(crate) fn apply(
     now: WallTime,
 ) -> Outcome {
     expire(breaks, now);
-    let is_own = |it: &AdBreak| it.event == cue.event;
+    let is_own = |ad_break: &AdBreak| ad_break.event == cue.event;
     match cue.kind {
         CueKind::Out(planned) => {
-            if breaks.iter().any(|it| {
-                is_own(it) && (it.contains(date) || (it.start - date.0).abs() < REPEAT_MICROS)
+            if breaks.iter().any(|ad_break| {
+                is_own(ad_break)
+                    && (ad_break.contains(date) || (ad_break.start - date.0).abs() < REPEAT_MICROS)
             }) {
                 return Outcome::Ignored;
             }
@@ -43,34 +44,42 @@ pub(crate) fn apply(
             (new.event, new.start, new.planned, new.cue_out) =
                 (cue.event, date.0, planned, cue.section.to_vec());
             // A break whose end is unknown must not keep ads out of the next.
-            let has_end = |it: &AdBreak| it.planned.or(it.duration).is_some();
-            let overlaps = breaks.iter().any(|it| {
-                let ads: u64 = it.ads.iter().map(|ad| ad.duration_ms).sum();
-                let is_running = it.contains(date)
-                    && (has_end(it) || date.0 - it.start < (ads as i64 * 1_000).max(REPEAT_MICROS));
-                is_running || has_end(&new) && new.contains(WallTime(it.start))
+            let has_end = |ad_break: &AdBreak| ad_break.planned.or(ad_break.duration).is_some();
+            let overlaps = breaks.iter().any(|ad_break| {
+                let ads: u64 = ad_break.ads.iter().map(|ad| ad.duration_ms).sum();
+                let is_running = ad_break.contains(date)
+                    && (has_end(ad_break)
+                        || date.0 - ad_break.start < (ads as i64 * 1_000).max(REPEAT_MICROS));
+                is_running || has_end(&new) && new.contains(WallTime(ad_break.start))
             });
             if breaks.len() >= BREAKS_MAX {
-                let Some(at) = breaks.iter().position(|it| it.end() <= now || !has_end(it)) else {
+                let Some(at) =
+                    breaks.iter().position(|ad_break| ad_break.end() <= now || !has_end(ad_break))
+                else {
                     return Outcome::Ignored;
                 };
                 breaks.remove(at);
             }
-            breaks.insert(breaks.partition_point(|it| it.start <= new.start), new.clone());
+            breaks.insert(
+                breaks.partition_point(|ad_break| ad_break.start <= new.start),
+                new.clone(),
+            );
             if overlaps { Outcome::Overlaps } else { Outcome::Began(new) }
         }
         CueKind::In => {
-            if breaks
-                .iter()
-                .any(|it| it.cue_in == cue.section && (it.end().0 - date.0).abs() < REPEAT_MICROS)
-            {
+            if breaks.iter().any(|ad_break| {
+                ad_break.cue_in == cue.section && (ad_break.end().0 - date.0).abs() < REPEAT_MICROS
+            }) {
                 return Outcome::Ignored;
             }
             // Some encoders give the end an id of its own.
-            let is_open = |it: &AdBreak| it.duration.is_none() && it.start < date.0;
-            let own = breaks.iter().rposition(|it| is_open(it) && is_own(it));
+            let is_open =
+                |ad_break: &AdBreak| ad_break.duration.is_none() && ad_break.start < date.0;
+            let own = breaks.iter().rposition(|ad_break| is_open(ad_break) && is_own(ad_break));
             let found = own.or_else(|| {
-                breaks.iter().rposition(|it| is_open(it) && date.0 <= it.end().0 + REPEAT_MICROS)
+                breaks.iter().rposition(|ad_break| {
+                    is_open(ad_break) && date.0 <= ad_break.end().0 + REPEAT_MICROS
+                })
             });
             let Some(open) = found.and_then(|at| breaks.get_mut(at)) else {
                 return Outcome::Ignored;
@@ -79,7 +88,10 @@ pub(crate) fn apply(
             Outcome::Changed
         }
         CueKind::Cancel => {
-            match breaks.extract_if(.., |it| is_own(it) && it.start > date.0).count() {
+            match breaks
+                .extract_if(.., |ad_break| is_own(ad_break) && ad_break.start > date.0)
+                .count()
+            {
                 0 => Outcome::Ignored,
                 _ => Outcome::Changed,
             }
@@ -88,7 +100,7 @@ pub(crate) fn apply(
 }
 
 pub(crate) fn expire(breaks: &mut Vec<AdBreak>, now: WallTime) {
-    breaks.retain(|it| now.micros_since(it.end()) < KEPT_MICROS);
+    breaks.retain(|ad_break| now.micros_since(ad_break.end()) < KEPT_MICROS);
 }
 
 #[cfg(test)]
@@ -117,7 +129,7 @@ mod tests {
         assert_eq!(at(breaks, 110, 1, CueKind::In), "ignored");
         assert_eq!(at(breaks, 112, 9, CueKind::In), "changed");
         assert_eq!(
-            breaks.iter().map(|it| it.duration).collect::<Vec<_>>(),
+            breaks.iter().map(|ad_break| ad_break.duration).collect::<Vec<_>>(),
             [Some(10_000_000), Some(7_000_000)]
         );
         assert_eq!(at(breaks, 115, 1, HALF_MINUTE), "began", "an encoder may reuse its id");

@@ -36,7 +36,7 @@ async fn follow(client: &HttpsClient, url: &str, depth: u32) -> Result<Vec<Ad>, 
     }
     let request = Request::get(url).body(Bytes::new()).map_err(|error| error.to_string())?;
     let response = client.send(request).await.map_err(|error| format!("{error:#}"))?;
-    let location = response.headers().get(LOCATION).and_then(|it| it.to_str().ok());
+    let location = response.headers().get(LOCATION).and_then(|value| value.to_str().ok());
     match (response.status(), location) {
         (status, Some(next)) if status.is_redirection() => {
             return Box::pin(follow(client, next, depth + 1)).await;
@@ -70,7 +70,7 @@ fn named<'a, 'b>(
     node: Node<'a, 'b>,
     name: &'static str,
 ) -> impl Iterator<Item = Node<'a, 'b>> + Clone {
-    node.descendants().filter(move |it| it.tag_name().name() == name)
+    node.descendants().filter(move |element| element.tag_name().name() == name)
 }
 
 fn url_in(node: Node<'_, '_>) -> Option<String> {
@@ -99,12 +99,12 @@ fn parse(text: &str) -> Result<Vec<Listed>, &'static str> {
 
 fn listed(element: Node<'_, '_>) -> Option<Listed> {
     let mut ad = Ad::default();
-    let impressions =
-        named(element, "Impression").filter_map(|it| Some(("impression", url_in(it)?)));
+    let impressions = named(element, "Impression")
+        .filter_map(|impression| Some(("impression", url_in(impression)?)));
     let linear = named(element, "Linear").next();
-    let tracking = linear.into_iter().flat_map(|it| named(it, "Tracking"));
-    let tracking = tracking.filter_map(|it| {
-        Some((it.attribute("event").filter(|event| EVENTS.contains(event))?, url_in(it)?))
+    let tracking = linear.into_iter().flat_map(|linear| named(linear, "Tracking"));
+    let tracking = tracking.filter_map(|tracker| {
+        Some((tracker.attribute("event").filter(|event| EVENTS.contains(event))?, url_in(tracker)?))
     });
     ad.trackers = impressions.chain(tracking).map(|(event, url)| (event.to_owned(), url)).collect();
     if let Some(next) = named(element, "VASTAdTagURI").next() {
@@ -112,12 +112,16 @@ fn listed(element: Node<'_, '_>) -> Option<Listed> {
     }
     let linear = linear?;
     let files = |kind: &'static str| {
-        named(linear, "MediaFile").filter(move |it| {
-            it.attribute("type").is_some_and(|it| it.to_lowercase().contains(kind))
+        named(linear, "MediaFile").filter(move |file| {
+            file.attribute("type")
+                .is_some_and(|media_type| media_type.to_lowercase().contains(kind))
         })
     };
     let distance = |file: &Node<'_, '_>| {
-        file.attribute("height").and_then(|it| it.parse().ok()).unwrap_or(0u32).abs_diff(HEIGHT)
+        file.attribute("height")
+            .and_then(|height| height.parse().ok())
+            .unwrap_or(0u32)
+            .abs_diff(HEIGHT)
     };
     ad.hls = files("mpegurl").find_map(url_in);
     ad.mp4 = files("video/mp4").min_by_key(distance).and_then(url_in);

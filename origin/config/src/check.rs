@@ -58,7 +58,7 @@ fn join_secrets(config: &Tree, findings: &mut Findings) {
     const SECRET_BYTES_MIN: usize = 16;
     let cluster = &config.cluster;
     let is_short = |secret: &Option<headwater_access::Secret>| {
-        secret.as_ref().is_some_and(|it| it.0.len() < SECRET_BYTES_MIN)
+        secret.as_ref().is_some_and(|secret| secret.0.len() < SECRET_BYTES_MIN)
     };
     let is_relay = config.cluster.role == NodeRole::Relay;
     let has_secret = cluster.join_secret.is_some() || is_relay && cluster.relay_secret.is_some();

@@ -37,9 +37,8 @@ impl Value for Vec<Header> {
         input.items()?.into_iter().map(Header::parse).collect()
     }
     fn render(&self) -> String {
-        quoted_list(
-            self.iter()
-                .map(|it| format!("{}: {}", it.name, String::from_utf8_lossy(it.value.as_bytes()))),
-        )
+        quoted_list(self.iter().map(|header| {
+            format!("{}: {}", header.name, String::from_utf8_lossy(header.value.as_bytes()))
+        }))
     }
 }

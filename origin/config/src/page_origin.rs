@@ -25,7 +25,8 @@ impl PageOrigin {
         let host = uri.host().filter(|host| !host.is_empty())?;
         let port = uri.port_u16().filter(|port| *port != default_port);
         let has_no_path = matches!(uri.path(), "" | "/") && uri.query().is_none();
-        let has_user = uri.authority().map(Authority::as_str).is_some_and(|it| it.contains('@'));
+        let has_user =
+            uri.authority().map(Authority::as_str).is_some_and(|authority| authority.contains('@'));
         let origin = format!("{}://{host}", uri.scheme_str()?).to_ascii_lowercase();
         let port = port.map(|port| format!(":{port}")).unwrap_or_default();
         (has_no_path && !has_user).then(|| Self(origin + &port))

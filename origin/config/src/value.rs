@@ -200,7 +200,7 @@ impl Value for Vec<IpAddr> {
         "a list of IP addresses that others can reach, such as [\"203.0.113.7\"]".into()
     }
     fn read(input: Input<'_>) -> Option<Self> {
-        let reachable = |it: &IpAddr| !it.is_unspecified() && !it.is_multicast();
+        let reachable = |address: &IpAddr| !address.is_unspecified() && !address.is_multicast();
         let address = |item: &str| item.parse().ok().filter(reachable);
         input.items()?.into_iter().map(address).collect()
     }

@@ -69,7 +69,7 @@ pub fn render() -> String {
     write_family(
         &mut text,
         "headwater_process_cpu_seconds_total",
-        cpu_seconds().map(|it| (String::new(), it)),
+        cpu_seconds().map(|seconds| (String::new(), seconds)),
     );
     text
 }

@@ -95,7 +95,7 @@ async fn licence(
             .access
             .authorize_licence(&question, is_live(drm, &wanted, &id))
             .await
-            .map_err(|it| errors::refused(&it, http, &context.access))?;
+            .map_err(|refusal| errors::refused(&refusal, http, &context.access))?;
         let key = drm.keys.get(&wanted).await.map_err(|why| {
             Problem::new(StatusCode::SERVICE_UNAVAILABLE, "key-unavailable", "Key unavailable", why)
                 .retry_after(2)
@@ -115,7 +115,7 @@ fn is_live(drm: &DrmService, key: &KeyRequest, id: &[u8; 16]) -> bool {
     let renditions =
         context.packager.get(&key.stream).map(|stream| stream.list()).unwrap_or_default();
     !drm.keys.ended_before(&key.stream, id, oldest)
-        || renditions.iter().any(|it| it.version().keys().contains(id))
+        || renditions.iter().any(|rendition| rendition.version().keys().contains(id))
 }
 
 fn key_ids(body: &str) -> Option<Vec<[u8; 16]>> {

@@ -111,14 +111,14 @@ fn document(request: &KeyRequest) -> String {
 }
 
 fn named<'a, 'b>(node: Node<'a, 'b>, name: &'static str) -> impl Iterator<Item = Node<'a, 'b>> {
-    node.descendants().filter(move |it| it.tag_name().name() == name)
+    node.descendants().filter(move |element| element.tag_name().name() == name)
 }
 
 fn decode(text: Option<&str>) -> Option<Vec<u8>> {
     BASE64_STANDARD
         .decode(text?.split_whitespace().collect::<String>())
         .ok()
-        .filter(|it| !it.is_empty())
+        .filter(|bytes| !bytes.is_empty())
 }
 
 fn read(text: &str) -> Result<Issued, &'static str> {
@@ -138,7 +138,7 @@ fn read(text: &str) -> Result<Issued, &'static str> {
 }
 
 fn system_data(node: Node<'_, '_>) -> Option<SystemData> {
-    let content = |name| named(node, name).find_map(|it| decode(it.text()));
+    let content = |name| named(node, name).find_map(|element| decode(element.text()));
     let is_box = |bytes: &Vec<u8>| {
         bytes.starts_with(&[&(bytes.len() as u32).to_be_bytes()[..], b"pssh"].concat())
     };

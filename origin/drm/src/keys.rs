@@ -162,7 +162,7 @@ impl ContentKeys {
         }
         let period = start.checked_div(terms.rotate.as_millis() as u64).unwrap_or(0);
         Some(KeyRequest { stream: stream.clone(), terms, period, is_for_licence: true })
-            .filter(|it| is_allowed && it.key_id() == *id)
+            .filter(|candidate| is_allowed && candidate.key_id() == *id)
     }
 
     /// Whether the period of a stream's key ended before `date`. A key that does not rotate never ends.
@@ -258,7 +258,7 @@ impl ContentKeys {
         let view = self.cluster.view().borrow().clone();
         let is_up = |node: &NodeId| {
             *node != self.cluster.node()
-                && view.node(*node).is_some_and(|it| it.state() != NodeState::Down)
+                && view.node(*node).is_some_and(|record| record.state() != NodeState::Down)
         };
         let mut result = Err("no origin with this stream's [[drm]] is up".to_owned());
         for node in self

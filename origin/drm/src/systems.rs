@@ -22,10 +22,12 @@ pub(crate) fn system_id(system: KeySystem) -> [u8; 16] {
 }
 
 pub(crate) fn signal(system: KeySystem, scheme: Scheme, issued: &Issued) -> Signal {
-    let (id, given) =
-        (system_id(system), issued.systems.iter().find(|it| it.system == system_id(system)));
+    let (id, given) = (
+        system_id(system),
+        issued.systems.iter().find(|signalled| signalled.system == system_id(system)),
+    );
     let boxed = |key, data: &[u8]| {
-        given.and_then(|it| it.pssh.clone()).unwrap_or_else(|| pssh(&id, key, data))
+        given.and_then(|signalled| signalled.pssh.clone()).unwrap_or_else(|| pssh(&id, key, data))
     };
     let data_uri = |kind: &str, data: &[u8]| {
         format!("data:text/plain;{kind}base64,{}", BASE64_STANDARD.encode(data))
@@ -57,7 +59,12 @@ pub(crate) fn signal(system: KeySystem, scheme: Scheme, issued: &Issued) -> Sign
             vec![],
         ),
     };
-    Signal { key_format, uri: given.and_then(|it| it.uri.clone()).unwrap_or(uri), dash_ids, pssh }
+    Signal {
+        key_format,
+        uri: given.and_then(|signalled| signalled.uri.clone()).unwrap_or(uri),
+        dash_ids,
+        pssh,
+    }
 }
 
 /// Protobuf: `key_ids` is field 2, `protection_scheme` field 9.

@@ -70,15 +70,18 @@ impl Steering {
         });
         // A DASH manifest lists the pathways itself.
         if !question.is_dash {
-            let clone = |it: &Pathway| json!({ "BASE-ID": SteeringOffer::OWN, "ID": it.name, "URI-REPLACEMENT": { "HOST": it.url.as_ref().map(|url| url.host()) } });
+            let clone = |pathway: &Pathway| json!({ "BASE-ID": SteeringOffer::OWN, "ID": pathway.name, "URI-REPLACEMENT": { "HOST": pathway.url.as_ref().map(|url| url.host()) } });
             manifest["PATHWAY-CLONES"] = pathways.iter().map(clone).collect();
         }
         Some(manifest)
     }
 
     fn order<'a>(&self, pathways: &'a [Pathway], question: &Question) -> Vec<&'a str> {
-        let named =
-            || pathways.iter().filter_map(|it| Some((it.name.as_deref()?, f64::from(it.weight))));
+        let named = || {
+            pathways
+                .iter()
+                .filter_map(|pathway| Some((pathway.name.as_deref()?, f64::from(pathway.weight))))
+        };
         let mut all = self.0.lock();
         all.retain(|known, _| named().any(|(name, _)| name == known));
         for (name, _) in named() {
@@ -89,16 +92,18 @@ impl Steering {
             if question.sent_to.as_deref() == Some(name) && question.current.is_some() {
                 measured.stayed += SMOOTHING * (f64::from(is_current) - measured.stayed);
             }
-            if let Some(throughput) = question.throughput.filter(|it| is_current && *it > 0.0) {
+            if let Some(throughput) =
+                question.throughput.filter(|throughput| is_current && *throughput > 0.0)
+            {
                 measured.throughput +=
                     SMOOTHING * (throughput.min(THROUGHPUT_ENOUGH) - measured.throughput);
             }
         }
-        let best = all.values().map(|it| it.throughput).fold(1.0, f64::max);
+        let best = all.values().map(|record| record.throughput).fold(1.0, f64::max);
         let rank = |(name, weight): (&'a str, f64)| {
-            let quality = all
-                .get(name)
-                .map_or(1.0, |it| (it.stayed.powi(2) * it.throughput / best).max(QUALITY_MIN));
+            let quality = all.get(name).map_or(1.0, |record| {
+                (record.stayed.powi(2) * record.throughput / best).max(QUALITY_MIN)
+            });
             metrics::gauge!("headwater_steering_quality_ratio", "pathway" => name.to_owned())
                 .set(quality);
             let mut hasher = DefaultHasher::new();

@@ -72,14 +72,15 @@ impl RemoteUrl {
             .splitn(2, "://")
             .last()
             .and_then(|rest| rest.split_once(['/', '?']))
-            .map_or("", |it| it.1);
+            .map_or("", |(_, path)| path);
         let (path, query) = after_host.split_once('?').unwrap_or((after_host, ""));
         let values = path
             .split('/')
             .chain(query.split(['&', ',']))
             .flat_map(|part| part.split(['&', ',', ':']))
-            .filter_map(|it| it.rsplit('=').next());
-        let secrets = values.filter(|it| it.len() >= SECRET_CHARS_MIN).chain(self.url.password());
+            .filter_map(|pair| pair.rsplit('=').next());
+        let secrets =
+            values.filter(|value| value.len() >= SECRET_CHARS_MIN).chain(self.url.password());
         let message = message.replace(&self.text, &self.to_string());
         secrets.fold(message, |message, secret| {
             message.replace(secret, "…").replace(&*percent_decoded(secret), "…")

@@ -106,7 +106,10 @@ fn records(list: &[u8]) -> impl Iterator<Item = (TokenId, u64)> {
 }
 
 fn with(list: &[u8], id: TokenId, until: u64, now: u64) -> Bytes {
-    let until = records(list).filter(|it| it.0 == id).map(|it| it.1).fold(until, u64::max);
+    let until = records(list)
+        .filter(|(revoked, _)| *revoked == id)
+        .map(|(_, until)| until)
+        .fold(until, u64::max);
     let kept = records(list).filter(|(other, until)| *other != id && *until > now);
     kept.chain([(id, until)])
         .flat_map(|(id, until)| [id.0, until])

@@ -108,7 +108,9 @@ fn pattern(text: &str) -> Result<String, &'static str> {
 }
 
 fn network(text: &str) -> Result<String, &'static str> {
-    parse_network(text).map(|it| it.to_string()).ok_or("expected a network such as 198.51.100.0/24")
+    parse_network(text)
+        .map(|network| network.to_string())
+        .ok_or("expected a network such as 198.51.100.0/24")
 }
 
 fn lifetime(text: &str) -> Result<Duration, &'static str> {

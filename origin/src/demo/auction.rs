@@ -88,8 +88,10 @@ async fn sell(
     .await?;
     loop {
         tokio::time::sleep(STEP).await;
-        let state =
-            lots_in(&describe().await?).into_iter().find(|it| it["lot"] == lot).unwrap_or_default();
+        let state = lots_in(&describe().await?)
+            .into_iter()
+            .find(|state| state["lot"] == lot)
+            .unwrap_or_default();
         if state["state"] != "open" {
             return Ok(());
         }

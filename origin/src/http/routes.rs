@@ -58,7 +58,8 @@ impl Routes {
         let site = Arc::new(site);
         let app = &site.app;
         let origin = app.config.extended().hls.allow_origin.as_ref();
-        if let Some(origin) = origin.and_then(|it| HeaderValue::from_str(it.as_str()).ok()) {
+        if let Some(origin) = origin.and_then(|origin| HeaderValue::from_str(origin.as_str()).ok())
+        {
             Reply::allow_origin(origin);
         }
         let waiting_max = app.config.values().limits.hls_waiting as usize;

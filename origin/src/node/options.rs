@@ -112,9 +112,13 @@ pub(super) fn video(config: &Tree) -> VideoOptions {
 /// The ladder of the first `[[renditions]]` that matches `stream`.
 pub(super) fn ladder(config: &Tree, stream: &StreamName) -> Ladder {
     let mut sections = config.renditions.iter();
-    let section = sections.find(|it| it.streams.iter().any(|pattern| pattern.matches(stream)));
+    let section =
+        sections.find(|section| section.streams.iter().any(|pattern| pattern.matches(stream)));
     section
-        .map(|it| Ladder { rungs: it.ladder.clone(), always: it.when == When::Always })
+        .map(|section| Ladder {
+            rungs: section.ladder.clone(),
+            always: section.when == When::Always,
+        })
         .unwrap_or_default()
 }
 

@@ -55,8 +55,8 @@ pub(crate) async fn started(broadcast: &Broadcast, layer: &Layer) -> Track {
 /// other time must send all frames since the last one, in a burst.
 pub(crate) async fn at_keyframe(broadcast: Broadcast, layer: Layer, patience: Duration) -> Track {
     let track = started(&broadcast, &layer).await;
-    let mut cursor =
-        track.read(track.newest().map_or(Start::Oldest, |it| Start::At(it.seq(), it.len())));
+    let mut cursor = track
+        .read(track.newest().map_or(Start::Oldest, |frame| Start::At(frame.seq(), frame.len())));
     track.request_keyframe();
     let keyframe = async {
         loop {

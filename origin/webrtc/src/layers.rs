@@ -64,8 +64,9 @@ impl PartialEq for Layer {
 /// The layers of `camera` for a viewer that offers `codecs`, largest first.
 fn layers_of(broadcast: &Broadcast, camera: &str, codecs: Option<OfferedCodecs>) -> Vec<Layer> {
     let (tracks, planned) = (broadcast.tracks(), broadcast.renditions());
-    let is_offered =
-        |codec: &Codec| codecs.map_or_else(|| is_supported(codec), |it| it.contains(codec));
+    let is_offered = |codec: &Codec| {
+        codecs.map_or_else(|| is_supported(codec), |offered| offered.contains(codec))
+    };
     let is_usable = |plan: &&PlannedRendition| {
         plan.name.source_name() == camera && plan.problem.is_none() && is_offered(&plan.codec())
     };
@@ -265,7 +266,8 @@ mod tests {
         fn advance(&mut self, heights: &[u32]) {
             for height in heights {
                 let name = format!("video-{height}p");
-                let writer = self.writers.iter_mut().find(|it| it.track().name().as_str() == name);
+                let writer =
+                    self.writers.iter_mut().find(|writer| writer.track().name().as_str() == name);
                 let (writer, header) = (writer.unwrap(), Self::header(*height, self.seconds));
                 // A kilobit per line.
                 let frame = headwater_media::Frame {

@@ -112,7 +112,8 @@ pub(crate) async fn stream_first(
 fn split_stream_first(path: &str) -> Option<(Protocol, &str)> {
     let path = path.strip_prefix('/')?;
     let (stream, protocol) = path.strip_suffix('/').unwrap_or(path).rsplit_once('/')?;
-    let protocol = [Protocol::Whip, Protocol::Whep].into_iter().find(|it| it.name() == protocol);
+    let protocol =
+        [Protocol::Whip, Protocol::Whep].into_iter().find(|known| known.name() == protocol);
     Some((protocol?, stream))
 }
 
@@ -225,7 +226,11 @@ impl Request {
     ) -> Result<(), Problem> {
         let mut question = self.question(stream);
         question.session = Some(session);
-        self.context.access.authorize_session(&question).await.map_err(|it| self.refused(&it))?;
+        self.context
+            .access
+            .authorize_session(&question)
+            .await
+            .map_err(|refusal| self.refused(&refusal))?;
         self.check_session(stream, session)
     }
 
@@ -269,7 +274,7 @@ impl Request {
             .access
             .admit(self.question(stream))
             .await
-            .map_err(|it| self.refused(&it))?;
+            .map_err(|refusal| self.refused(&refusal))?;
         media_type(&self.parts.headers, SDP)?;
         let offer = self.text(body).await?;
         self.not_draining()?;

@@ -200,7 +200,7 @@ async fn video(broadcast: &Broadcast, codecs: Option<OfferedCodecs>) -> Option<T
     // On a slow machine the viewer sees the rendition catch up.
     started
         .ok()
-        .or_else(|| broadcast.track(&layer.name).filter(|it| it.config().is_some()))
+        .or_else(|| broadcast.track(&layer.name).filter(|track| track.config().is_some()))
         .or(first)
 }
 
@@ -263,7 +263,8 @@ impl Playback {
             && (unsupported || *track.name() == AudioTarget::Opus.track_name())
         {
             let broadcast = context.streams.get(stream);
-            *listening = broadcast.and_then(|it| context.bridges.listen(&it, AudioTarget::Opus));
+            *listening = broadcast
+                .and_then(|broadcast| context.bridges.listen(&broadcast, AudioTarget::Opus));
         }
     }
 
@@ -289,8 +290,11 @@ impl Playback {
             }
         };
         // Another layer of the same camera needs no new session.
-        let has_layers =
-            || self.selector.as_ref().is_some_and(|it| !it.layers(&self.broadcast).is_empty());
+        let has_layers = || {
+            self.selector
+                .as_ref()
+                .is_some_and(|selector| !selector.layers(&self.broadcast).is_empty())
+        };
         let video = video.filter(|track| track.is_finished() && !has_layers());
         let audio = self.audio.as_ref().map(|(track, _)| track);
         let ended = video.iter().chain(audio).filter(|track| track.is_finished());
@@ -342,8 +346,9 @@ impl Playback {
         {
             return;
         }
-        let is_lighter =
-            layers.iter().any(|it| it.name == *current.name() && it.bitrate > layer.bitrate);
+        let is_lighter = layers
+            .iter()
+            .any(|other| other.name == *current.name() && other.bitrate > layer.bitrate);
         let patience = match (stopped, requested || is_lighter) {
             (true, _) => Duration::ZERO,
             (false, true) => KEYFRAME_WAIT_SHORT,

@@ -287,7 +287,8 @@ async fn pipelined_requests_stay_in_order_across_the_handover_to_hyper() {
 async fn a_popular_segment_is_sent_unchanged_from_a_file() {
     let has_file = || {
         let open = std::fs::read_dir("/proc/self/fd").unwrap().flatten();
-        open.flat_map(|it| std::fs::metadata(it.path())).any(|it| it.len() == SEGMENT.len() as u64)
+        open.flat_map(|entry| std::fs::metadata(entry.path()))
+            .any(|file| file.len() == SEGMENT.len() as u64)
     };
     let server = Running::with_long_timeouts();
     let (mut stream, begun, mut from_file) = (server.client("").await, Instant::now(), 0);

@@ -204,7 +204,8 @@ impl Source for Bridge {
                 let view = self.cluster.view().borrow().clone();
                 let known = view.epoch_of(stream);
                 let owner = view.stream(stream).and_then(|record| record.owner());
-                let lags = from.0 > known || owner.is_some_and(|it| it.node == self.cluster.node());
+                let lags =
+                    from.0 > known || owner.is_some_and(|owner| owner.node == self.cluster.node());
                 let code = if lags { RefusalCode::EpochTooOld } else { RefusalCode::NotFound };
                 return Err(Refusal { epoch: known, ..Refusal::new(code) });
             }

@@ -245,7 +245,10 @@ impl Bridge {
             // reserved for gaps.
             let before = GroupSeq(last.0.saturating_sub(RECONNECT_GROUPS_MAX));
             let tracks = [TrackName::video(), TrackName::audio()];
-            wanted = tracks.into_iter().flat_map(|it| [(it.clone(), before), (it, last)]).collect();
+            wanted = tracks
+                .into_iter()
+                .flat_map(|track| [(track.clone(), before), (track, last)])
+                .collect();
         }
         // The first video frame is the best time reference.
         wanted.sort_by_key(|(track, _)| *track != TrackName::video());

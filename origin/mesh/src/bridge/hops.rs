@@ -44,8 +44,10 @@ impl Hops {
     fn open(&self) -> Vec<(NodeId, bool, Hop)> {
         let outbound = self.outbound.iter();
         let mut open: Vec<_> =
-            outbound.filter_map(|it| Some((*it.key(), true, it.hop.clone()?))).collect();
-        open.extend(self.inbound.iter().filter_map(|it| Some((it.node?, false, it.hop.clone()))));
+            outbound.filter_map(|entry| Some((*entry.key(), true, entry.hop.clone()?))).collect();
+        open.extend(
+            self.inbound.iter().filter_map(|entry| Some((entry.node?, false, entry.hop.clone()))),
+        );
         open
     }
 

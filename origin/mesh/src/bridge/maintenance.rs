@@ -94,12 +94,13 @@ impl Bridge {
             let (owner_dead, owner_alive): (Vec<_>, Vec<_>) =
                 (self.pulled_streams(&view).into_iter())
                     .partition(|(_, record)| is_owner_dead(&view, record));
-            let over_now = owner_alive.iter().filter(|it| ended(it)).map(key);
+            let over_now = owner_alive.iter().filter(|entry| ended(entry)).map(key);
             let due = over.expired(over_now, now, LAST_FRAMES_GRACE);
             // A restarted node ends the streams of its previous process, but their publishers may
             // still reconnect.
             let orphans = orphaned.expired(owner_dead.iter().map(key), now, self.reconnect_window);
-            let expired = owner_dead.iter().filter(|it| ended(it) && orphans.contains(&it.0));
+            let expired =
+                owner_dead.iter().filter(|entry| ended(entry) && orphans.contains(&entry.0));
             for name in due.iter().chain(expired.map(|(name, _)| name)) {
                 self.pulls.end(name);
             }

@@ -247,7 +247,11 @@ impl std::fmt::Debug for Bridge {
 impl RelayTree for Bridge {
     fn planned_parents(&self, stream: &StreamName, root: NodeId) -> Vec<u64> {
         let parents = self.tree.lock().parents(stream, root);
-        parents.into_iter().flat_map(|it| [Some(it.first), it.second]).flatten().collect()
+        parents
+            .into_iter()
+            .flat_map(|parents| [Some(parents.first), parents.second])
+            .flatten()
+            .collect()
     }
 
     fn load(&self) -> Load {

@@ -86,7 +86,9 @@ impl Clustered {
         let known = views.wait_for(|view| {
             let record = view.stream(stream);
             let gone = |publisher| publisher != Publisher::Live;
-            record.is_some_and(|it| it.epoch() > left || (it.epoch() == left && gone(it.publisher)))
+            record.is_some_and(|record| {
+                record.epoch() > left || (record.epoch() == left && gone(record.publisher))
+            })
         });
         // On a timeout the claim itself reports the problem.
         let _ = tokio::time::timeout(LEAVE_TIMEOUT, known).await;

@@ -84,8 +84,9 @@ impl PublisherHealth {
         self.samples.push_back(sample);
         self.samples.drain(..self.samples.len().saturating_sub(WARM_UP_SAMPLES + DRIFT_SAMPLES));
         let new = warnings.iter().filter(|warning| !self.warnings.contains(warning));
-        let mut changes: Vec<_> =
-            new.map(|it| Change::Began(Problem { kind: ENCODER, message: it.clone() })).collect();
+        let mut changes: Vec<_> = new
+            .map(|warning| Change::Began(Problem { kind: ENCODER, message: warning.clone() }))
+            .collect();
         warnings.clone_into(&mut self.warnings);
         let findings = findings(sample, is_frozen, self.drift());
         for ((kind, found), (held, doubts)) in

@@ -20,13 +20,13 @@ pub(super) fn take(
     let tracks = broadcast.tracks();
     // Transcoded tracks come after the published ones.
     let [video, audio] = [MediaKind::Video, MediaKind::Audio]
-        .map(|kind| tracks.iter().find(|it| it.kind() == kind && !it.is_finished()));
+        .map(|kind| tracks.iter().find(|track| track.kind() == kind && !track.is_finished()));
     let rates = |track: Option<&Track>| measure(&track?.window());
     let config = video.and_then(Track::config);
     let pixels = config
         .as_ref()
-        .and_then(|it| it.codec.resolution())
-        .map(|it| f64::from(it.width) * f64::from(it.height));
+        .and_then(|config| config.codec.resolution())
+        .map(|size| f64::from(size.width) * f64::from(size.height));
     let (now, captured) = (context.clock.now(), [video, audio].map(|track| newest(track?)));
     let webrtc_loss = || Some(sfu()?.session(session)?.loss.max(0.0));
     Sample {
@@ -34,15 +34,16 @@ pub(super) fn take(
         media_ms: [video, audio]
             .into_iter()
             .flatten()
-            .filter_map(|it| Some(it.newest()?.end().micros() / 1_000))
+            .filter_map(|track| Some(track.newest()?.end().micros() / 1_000))
             .max(),
-        bitrate: [video, audio].into_iter().filter_map(rates).map(|it| it.bitrate).sum(),
+        bitrate: [video, audio].into_iter().filter_map(rates).map(|rate| rate.bitrate).sum(),
         bits_per_pixel: rates(video)
             .zip(pixels)
             .map(|(it, pixels)| it.bitrate as f64 / it.frame_rate.max(1.0) / pixels),
         keyframe_interval_ms: video.and_then(keyframe_interval_ms),
-        has_b_frames: config
-            .is_some_and(|it| matches!(&it.codec, Codec::H264(it) if it.reorder_frames > 0)),
+        has_b_frames: config.is_some_and(
+            |config| matches!(&config.codec, Codec::H264(h264) if h264.reorder_frames > 0),
+        ),
         loss: context.sessions.loss(session).or_else(webrtc_loss),
         audio_delay_ms: captured[0]
             .zip(captured[1])

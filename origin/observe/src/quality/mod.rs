@@ -82,7 +82,7 @@ impl Quality {
                 .view()
                 .borrow()
                 .stream(stream)
-                .and_then(|it| it.owner())
+                .and_then(|record| record.owner())
                 .is_none()
         {
             return;
@@ -131,12 +131,14 @@ impl Quality {
             .sessions
             .list()
             .into_iter()
-            .filter(|it| it.connected && it.info.role == Role::Viewer)
+            .filter(|session| session.connected && session.info.role == Role::Viewer)
         {
             let figures = all.entry(session.info.stream).or_default();
             figures.viewers += 1;
-            if let Some(stats) =
-                sfu.as_ref().and_then(|sfu| sfu.session(session.id)).filter(|it| it.reports > 0)
+            if let Some(stats) = sfu
+                .as_ref()
+                .and_then(|sfu| sfu.session(session.id))
+                .filter(|stats| stats.reports > 0)
             {
                 figures.loss.record(Some(stats.loss.max(0.0)));
                 figures

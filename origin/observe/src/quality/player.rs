@@ -106,7 +106,7 @@ impl Player {
         if report.object == Object::Video {
             let duration = report.duration.unwrap_or(0.0);
             self.empty_at = now + report.buffer.unwrap_or(0.0) + duration;
-            if requested.is_some_and(|it| it.part > 0) {
+            if requested.is_some_and(|requested| requested.part > 0) {
                 self.part_duration = self.part_duration.max(duration);
             }
         }

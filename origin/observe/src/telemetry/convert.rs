@@ -9,7 +9,7 @@ pub(super) fn metrics(text: &str, start: u64, time: u64) -> Vec<Metric> {
         if let Some(help) = line.strip_prefix("# HELP ") {
             description = help.split_once(' ').map_or("", |(_, text)| text);
         } else if let Some((name, kind)) =
-            line.strip_prefix("# TYPE ").and_then(|it| it.split_once(' '))
+            line.strip_prefix("# TYPE ").and_then(|rest| rest.split_once(' '))
         {
             metrics.push(Metric {
                 name: name.to_owned(),
@@ -27,9 +27,12 @@ pub(super) fn metrics(text: &str, start: u64, time: u64) -> Vec<Metric> {
             add_sample(metric, line, start, time);
         }
     }
-    let has_points =
-        |numbers: &Option<Numbers>| numbers.as_ref().is_some_and(|it| !it.points.is_empty());
-    metrics.retain(|it| has_points(&it.gauge) || has_points(&it.sum) || it.histogram.is_some());
+    let has_points = |numbers: &Option<Numbers>| {
+        numbers.as_ref().is_some_and(|numbers| !numbers.points.is_empty())
+    };
+    metrics.retain(|metric| {
+        has_points(&metric.gauge) || has_points(&metric.sum) || metric.histogram.is_some()
+    });
     metrics
 }
 

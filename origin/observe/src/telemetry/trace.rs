@@ -118,7 +118,12 @@ impl Telemetry {
         let began = self.context.clock.now().plus_micros(age.saturating_neg());
         let subscribed = self.probes.tree.subscribed_at(&stream).filter(|at| *at >= began);
         let start = subscribed.unwrap_or(began);
-        let tracks = self.context.streams.get(&stream).map(|it| it.tracks()).unwrap_or_default();
+        let tracks = self
+            .context
+            .streams
+            .get(&stream)
+            .map(|broadcast| broadcast.tracks())
+            .unwrap_or_default();
         let arrived =
             tracks.iter().filter_map(|track| track.window().first()?.slot(0)?.arrived()).min();
         let role = if self.context.streams.owned(&stream).is_some() { "owner" } else { "relay" };
@@ -188,9 +193,10 @@ impl Trace {
         type IsDone = fn(&SessionStats) -> bool;
         self.session = Some(session);
         let telemetry = Arc::clone(&self.telemetry);
-        for (step, is_done) in
-            [("connect", (|it| it.connected) as IsDone), ("first-frame", |it| it.frames > 0)]
-        {
+        for (step, is_done) in [
+            ("connect", (|session| session.connected) as IsDone),
+            ("first-frame", |session| session.frames > 0),
+        ] {
             self.step(step);
             let stats = || (telemetry.probes.sfu)()?.session(session);
             let wait = async {

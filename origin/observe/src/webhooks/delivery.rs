@@ -67,12 +67,12 @@ impl Receiver {
     pub(super) fn wants(&self, event: &str, stream: &StreamName) -> bool {
         let streams = &self.webhook().streams;
         self.wants_event(event)
-            && (streams.is_empty() || streams.iter().any(|it| it.matches(stream)))
+            && (streams.is_empty() || streams.iter().any(|pattern| pattern.matches(stream)))
     }
 
     pub(super) fn wants_event(&self, event: &str) -> bool {
         let events = &self.webhook().events;
-        events.is_empty() || events.iter().any(|it| it.as_str() == event)
+        events.is_empty() || events.iter().any(|wanted| wanted.as_str() == event)
     }
 
     /// The same on all nodes and across restarts, and no secret of the URL.

@@ -57,7 +57,7 @@ impl Webhooks {
     /// Replaces the receivers. Events that are queued are still delivered.
     pub(crate) fn configure(&self, webhooks: &[Webhook]) {
         let known = self.receivers.load();
-        let receiver = |webhook| match known.iter().find(|it| it.webhook() == webhook) {
+        let receiver = |webhook| match known.iter().find(|receiver| receiver.webhook() == webhook) {
             Some(receiver) => Arc::clone(receiver),
             None => Arc::new(Receiver::start(webhook, &self.client, self.clock, &self.tasks)),
         };
@@ -97,7 +97,7 @@ impl Webhooks {
                     (owner.node, owner.incarnation) == (cluster.node(), cluster.incarnation());
                 let is_orphan =
                     event == "stream.ended" && !now.is_alive(owner.node, owner.incarnation);
-                let has_changed = other.stream(name).is_none_or(|it| it.owner().is_none());
+                let has_changed = other.stream(name).is_none_or(|record| record.owner().is_none());
                 if has_changed && (is_own || is_orphan && cluster.is_leader()) {
                     self.send(event, name, name.as_str(), ("session", || Value::Null));
                 }
@@ -148,7 +148,8 @@ impl Webhooks {
         (member, describe): (&str, impl FnOnce() -> Value),
     ) {
         let receivers = self.receivers.load();
-        let mut receivers = receivers.iter().filter(|it| it.wants(event, stream)).peekable();
+        let mut receivers =
+            receivers.iter().filter(|receiver| receiver.wants(event, stream)).peekable();
         if receivers.peek().is_none() {
             return;
         }

@@ -144,7 +144,7 @@ impl Recordings {
     ) -> Result<Option<State>, ChangeError> {
         let now = self.context.clock.now();
         let change = |stored: &mut Option<State>| {
-            let state = match (stored.filter(|it| !it.is_stopped), command) {
+            let state = match (stored.filter(|stored| !stored.is_stopped), command) {
                 (None, Command::Start) => State::new(now),
                 (None, _) => return None,
                 (Some(state), Command::Start) => {

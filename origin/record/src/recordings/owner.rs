@@ -130,7 +130,9 @@ async fn follow(
         Some(true) => recorders.remove(stream),
         // The publisher was back before the leader saw the stream's end.
         Some(false) => {
-            let end = |stored: &mut Option<State>| *stored = stored.filter(|it| it.id != state.id);
+            let end = |stored: &mut Option<State>| {
+                *stored = stored.filter(|stored| stored.id != state.id)
+            };
             STATES.change(&recordings.context.cluster, stream, end).await?;
             None
         }

@@ -108,7 +108,10 @@ impl<'a> Visit<'a> {
             return download::respond(self, archive).await;
         }
         if self.target.inward.is_none() {
-            self.context.access.continue_playback(&self.viewer).map_err(|it| self.refused(&it))?;
+            self.context
+                .access
+                .continue_playback(&self.viewer)
+                .map_err(|refusal| self.refused(&refusal))?;
         }
         match self.target.recording.filter(|_| self.target.file.contains('/')) {
             Some(recording) => self.segment(&archive, recording).await,
@@ -125,7 +128,8 @@ impl<'a> Visit<'a> {
         let (track, name) = target.file.split_once('/').unwrap_or_default();
         let number =
             name.strip_suffix(".m4s").or_else(|| name.strip_prefix("init-")?.strip_suffix(".mp4"));
-        if !matches!(track, "video" | "audio") || number.is_none_or(|it| it.parse::<u64>().is_err())
+        if !matches!(track, "video" | "audio")
+            || number.is_none_or(|digits| digits.parse::<u64>().is_err())
         {
             return Err(storage_failed(StorageError::NotFound));
         }

@@ -30,7 +30,7 @@ impl<'a> Target<'a> {
         if let Some((stream, rest)) = path.split_once("/-/") {
             let (pass, rest) = rest
                 .strip_prefix('~')
-                .and_then(|it| it.split_once('/'))
+                .and_then(|span| span.split_once('/'))
                 .map_or((None, rest), |(pass, rest)| (Some(pass), rest));
             let (recording, file) = rest
                 .split_once('/')
@@ -98,8 +98,9 @@ pub(super) fn select(
     // A query turns the `+` of a time zone into a space.
     let time =
         |key| OffsetDateTime::parse(&params::query(parts, key)?.replace(' ', "+"), &Rfc3339).ok();
-    let [from, to] = ["from", "to"]
-        .map(|key| time(key).map(|it| WallTime((it.unix_timestamp_nanos() / 1_000) as i64)));
+    let [from, to] = ["from", "to"].map(|key| {
+        time(key).map(|moment| WallTime((moment.unix_timestamp_nanos() / 1_000) as i64))
+    });
     let dates = from.zip(to).filter(|(from, to)| from < to && from.0 > 0);
     let (from, to) = dates
         .ok_or_else(|| invalid("a clip needs from and a later to, such as 2027-01-31T20:00:00Z"))?;

@@ -65,7 +65,7 @@ fn checksum(cluster: &[u8], rooms: &[u8]) -> String {
 }
 
 fn log_name(index: usize, room: &str) -> String {
-    let readable = |it: char| if it.is_ascii_alphanumeric() { it } else { '-' };
+    let readable = |letter: char| if letter.is_ascii_alphanumeric() { letter } else { '-' };
     let name: String = room.chars().take(NAME_CHARACTERS).map(readable).collect();
     format!("logs/{}-{name}.ndjson", index + 1)
 }

@@ -60,7 +60,9 @@ impl<'a> Visit<'a> {
     /// Decides a single request.
     pub(crate) async fn authorize(&self) -> Result<Client, Problem> {
         let grant = self.context.access.authorize(&self.question).await;
-        self.client(&grant.map_err(|it| errors::refused(&it, self.http, &self.context.access))?)
+        self.client(
+            &grant.map_err(|refusal| errors::refused(&refusal, self.http, &self.context.access))?,
+        )
     }
 
     /// Whether a client without credentials may listen. A refusal is not counted against it.
@@ -76,7 +78,7 @@ impl<'a> Visit<'a> {
             subject: grant.subject().map(str::to_owned),
             rights: access.room_rights(&self.question, grant),
             address: Some(*address)
-                .filter(|it| !access.is_own(*it) || *nearness == Nearness::Proxied),
+                .filter(|address| !access.is_own(*address) || *nearness == Nearness::Proxied),
         };
         if let Some(name) = params::query(self.parts, "name")
             .filter(|_| client.subject.is_none() && self.takes_guests())
@@ -92,14 +94,15 @@ impl<'a> Visit<'a> {
     fn takes_guests(&self) -> bool {
         let config = self.context.config();
         self.rooms.demo.get() == Some(&self.room)
-            || config.section::<Rooms>().guests.iter().any(|it| it.matches(&self.room))
+            || config.section::<Rooms>().guests.iter().any(|pattern| pattern.matches(&self.room))
     }
 
     /// Opens a session that listens.
     async fn listen(&self) -> Result<Listening, Problem> {
         let rooms = &self.rooms;
         let ticket = self.context.access.admit(self.question.clone()).await;
-        let ticket = ticket.map_err(|it| errors::refused(&it, self.http, &self.context.access))?;
+        let ticket =
+            ticket.map_err(|refusal| errors::refused(&refusal, self.http, &self.context.access))?;
         if self.context.closing.is_cancelled() {
             let detail = "this node is shutting down: use another";
             return Err(Problem::new(
@@ -113,12 +116,12 @@ impl<'a> Visit<'a> {
             .parts
             .headers
             .get("last-event-id")
-            .and_then(|it| it.to_str().ok())
+            .and_then(|value| value.to_str().ok())
             .map(str::to_owned);
         let after =
-            resumed.or_else(|| params::query(self.parts, "after")).filter(|it| !it.is_empty());
+            resumed.or_else(|| params::query(self.parts, "after")).filter(|text| !text.is_empty());
         let after = after
-            .map(|it| it.parse())
+            .map(|text| text.parse())
             .transpose()
             .map_err(|why| Refused::invalid(format!("after: {why}")))?;
         let client = self.client(ticket.grant())?;

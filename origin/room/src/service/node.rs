@@ -105,16 +105,18 @@ impl Node for Surroundings {
 
     fn origins(&self) -> Vec<u64> {
         let view = self.context.cluster.view().borrow().clone();
-        let origins =
-            view.nodes().filter(|it| it.info.role == Role::Origin && it.state() != NodeState::Down);
+        let origins = view
+            .nodes()
+            .filter(|origin| origin.info.role == Role::Origin && origin.state() != NodeState::Down);
         origins.map(|record| record.info.id.0).collect()
     }
 
     /// The stream's owner, or its last one, so that the chat outlasts a broadcast.
     fn host_of(&self, room: &StreamName) -> Option<u64> {
         let view = self.context.cluster.view().borrow().clone();
-        let is_up =
-            |node: &NodeId| view.node(*node).is_some_and(|it| it.state() != NodeState::Down);
+        let is_up = |node: &NodeId| {
+            view.node(*node).is_some_and(|record| record.state() != NodeState::Down)
+        };
         let owner = view.stream(room).map(|record| record.claimant.node).filter(is_up);
         owner.map(|node| node.0).or_else(|| match view.requires_current_origins() {
             true => spread(room, &self.origins()),
@@ -171,7 +173,10 @@ impl Node for Surroundings {
 
     fn members(&self) -> BTreeSet<u64> {
         let view = self.context.cluster.view().borrow().clone();
-        view.nodes().filter(|it| it.info.role == Role::Origin).map(|it| it.info.id.0).collect()
+        view.nodes()
+            .filter(|origin| origin.info.role == Role::Origin)
+            .map(|origin| origin.info.id.0)
+            .collect()
     }
 
     fn leader(&self) -> Option<u64> {

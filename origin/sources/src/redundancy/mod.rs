@@ -48,13 +48,13 @@ struct Standby {
 
 fn standbys(view: &View, stream: &StreamName) -> Result<Vec<Standby>, Unreadable> {
     let mut all = STANDBYS.get(view, stream)?.unwrap_or_default();
-    all.retain(|it| view.is_alive(it.node, it.incarnation));
+    all.retain(|standby| view.is_alive(standby.node, standby.incarnation));
     Ok(all)
 }
 
 /// The session that publishes the stream, at any node.
 pub(crate) fn on_air(view: &View, stream: &StreamName) -> Option<SessionId> {
-    let record = view.stream(stream).filter(|it| it.publisher == PublisherState::Live)?;
+    let record = view.stream(stream).filter(|record| record.publisher == PublisherState::Live)?;
     view.is_alive(record.claimant.node, record.claimant.incarnation).then_some(record.session)
 }
 
@@ -84,7 +84,7 @@ impl Standbys {
     ) -> Result<R, ChangeError> {
         let change = |stored: &mut Option<Vec<Standby>>| {
             let (all, view) = (stored.get_or_insert_default(), self.view());
-            all.retain(|it| view.is_alive(it.node, it.incarnation));
+            all.retain(|standby| view.is_alive(standby.node, standby.incarnation));
             let result = change(all);
             stored.take_if(|all| all.is_empty());
             result
@@ -99,7 +99,9 @@ impl Standbys {
     ) -> Result<Option<IngestRole>, ChangeError> {
         let on_air = on_air(&self.view(), stream);
         self.change(stream, |all| {
-            let next = all.iter_mut().find(|it| !it.is_silent && Some(it.session) != on_air)?;
+            let next = all
+                .iter_mut()
+                .find(|standby| !standby.is_silent && Some(standby.session) != on_air)?;
             next.is_wanted = true;
             Some(next.role)
         })
@@ -143,8 +145,10 @@ impl Standbys {
             is_wanted: false,
         };
         let add = |all: &mut Vec<Standby>| {
-            all.retain(|it| it.session != new.session && (it.role != role || !it.is_silent));
-            let is_free = all.iter().all(|it| it.role != role);
+            all.retain(|standby| {
+                standby.session != new.session && (standby.role != role || !standby.is_silent)
+            });
+            let is_free = all.iter().all(|standby| standby.role != role);
             all.extend(is_free.then(|| new.clone()));
             is_free
         };
@@ -209,9 +213,9 @@ async fn request_switch(standbys: Arc<Standbys>, call: Call) -> Result<Json<Swit
 #[async_trait]
 impl Redundancy for Hook {
     fn is_on_backup(&self, stream: &StreamName) -> bool {
-        let Some(view) = self.0.upgrade().map(|it| it.view()) else { return false };
-        let is_on_air = |it: &Standby| {
-            it.role == IngestRole::Backup && Some(it.session) == on_air(&view, stream)
+        let Some(view) = self.0.upgrade().map(|redundancy| redundancy.view()) else { return false };
+        let is_on_air = |standby: &Standby| {
+            standby.role == IngestRole::Backup && Some(standby.session) == on_air(&view, stream)
         };
         // Without a readable list, `[ingest] policy` decides about a publisher that has no role.
         standbys(&view, stream).is_ok_and(|all| all.iter().any(is_on_air))

@@ -45,7 +45,7 @@ type Position = Vec<(GroupSeq, u32)>;
 fn position(broadcast: &Broadcast) -> Position {
     published_tracks(broadcast)
         .iter()
-        .filter_map(|it| it.newest())
+        .filter_map(|track| track.newest())
         .map(|group| (group.seq(), group.len()))
         .collect()
 }
@@ -92,7 +92,7 @@ impl Switch {
             reason = self.alternate() => control.end(reason),
         }
         // While the cluster cannot be changed, the entry would keep the encoder from returning.
-        let leave = |all: &mut Vec<Standby>| all.retain(|it| it.session != session.id);
+        let leave = |all: &mut Vec<Standby>| all.retain(|standby| standby.session != session.id);
         while let Err(error) = list.change(stream, leave).await
             && !list.context.streams.is_draining()
         {
@@ -163,8 +163,8 @@ impl Switch {
             let newest = broadcast
                 .iter()
                 .flat_map(published_tracks)
-                .filter_map(|it| it.newest())
-                .filter(|it| !it.is_empty());
+                .filter_map(|track| track.newest())
+                .filter(|frame| !frame.is_empty());
             let has_begun = newest.map(|group| group.header().epoch).max() >= current;
             let silence = other
                 .age(broadcast.as_ref().map(position).unwrap_or_default())
@@ -174,13 +174,15 @@ impl Switch {
             let is_back = is_steady.age(is_sending) >= keys.hand_back
                 && !keys.hand_back.is_zero()
                 && self.role == IngestRole::Main;
-            let is_wanted = listed.1.iter().any(|it| it.session == self.session.id && it.is_wanted);
+            let is_wanted = listed
+                .1
+                .iter()
+                .any(|standby| standby.session == self.session.id && standby.is_wanted);
             let publisher = on_air(&view, stream);
             let hands_back = is_back
-                && listed
-                    .1
-                    .iter()
-                    .any(|it| it.role == IngestRole::Backup && Some(it.session) == publisher);
+                && listed.1.iter().any(|standby| {
+                    standby.role == IngestRole::Backup && Some(standby.session) == publisher
+                });
             let group = self.newest_keyframe();
             let is_fresh = keyframe.age(group) < KEYFRAME_AGE_MAX && group != stale;
             if publisher.is_none() || is_silent || is_wanted || hands_back {
@@ -197,7 +199,7 @@ impl Switch {
         let tracks = published_tracks(&self.source);
         let leader = tracks
             .iter()
-            .find(|it| it.kind() == MediaKind::Video && it.config().is_some())
+            .find(|track| track.kind() == MediaKind::Video && track.config().is_some())
             .or(tracks.first())?;
         leader
             .newest()
@@ -217,13 +219,13 @@ async fn keep_listed(list: &Standbys, source: &Broadcast, session: &SessionRef) 
         let is_on_air = on_air(&view, stream) == Some(session.id);
         // A list that cannot be read does not say that the publisher has given way.
         let Ok(listed) = super::STANDBYS.get(&view, stream) else { continue };
-        let entry = listed.into_iter().flatten().find(|it| it.session == session.id);
+        let entry = listed.into_iter().flatten().find(|standby| standby.session == session.id);
         let Some(entry) = entry else { if was_listed { break } else { continue } };
         was_listed = true;
         let update = |all: &mut Vec<Standby>| {
-            for it in all.iter_mut().filter(|it| it.session == session.id) {
-                (it.is_silent, it.is_wanted) =
-                    (is_silent, it.is_wanted && !is_on_air && !is_silent);
+            for standby in all.iter_mut().filter(|standby| standby.session == session.id) {
+                (standby.is_silent, standby.is_wanted) =
+                    (is_silent, standby.is_wanted && !is_on_air && !is_silent);
             }
         };
         if (entry.is_silent != is_silent || entry.is_wanted && is_on_air)

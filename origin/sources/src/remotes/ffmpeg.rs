@@ -72,7 +72,7 @@ impl Ffmpeg {
                 let line = line
                     .rsplit_once("] ")
                     .filter(|_| line.starts_with('['))
-                    .map_or(&*line, |it| it.1);
+                    .map_or(&*line, |(_, message)| message);
                 kept.drain(..kept.len().saturating_sub(2));
                 kept.push(line.trim().chars().take(LINE_CHARS_MAX).collect());
             }
@@ -87,7 +87,7 @@ impl Ffmpeg {
             .await
             .ok()
             .and_then(Result::ok)
-            .filter(|it| !it.is_empty());
+            .filter(|line| !line.is_empty());
         anyhow!(message.unwrap_or_else(|| otherwise.to_owned()))
     }
 }
@@ -135,10 +135,12 @@ pub(super) async fn push(
     let url = &connection.remote.url;
     let audio = published_tracks(&broadcast)
         .into_iter()
-        .find(|it| it.kind() == MediaKind::Audio)
-        .and_then(|it| it.config());
+        .find(|track| track.kind() == MediaKind::Audio)
+        .and_then(|track| track.config());
     let format = match url.protocol() {
-        RemoteProtocol::Rtmp if audio.is_some_and(|it| !matches!(it.codec, Codec::Aac(_))) => {
+        RemoteProtocol::Rtmp
+            if audio.is_some_and(|config| !matches!(config.codec, Codec::Aac(_))) =>
+        {
             "-c:a aac -b:a 160k -f flv -flvflags no_duration_filesize"
         }
         RemoteProtocol::Rtmp => "-f flv -flvflags no_duration_filesize",

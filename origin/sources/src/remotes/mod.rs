@@ -211,7 +211,7 @@ impl Sources {
                 .names()
                 .0
                 .into_iter()
-                .filter(|it| matches_any(&rule.streams, it))
+                .filter(|name| matches_any(&rule.streams, name))
                 .filter_map(|stream| {
                     Some(Remote {
                         url: rule.to.as_ref()?.for_stream(&stream),
@@ -248,8 +248,8 @@ impl Sources {
             return Ok(());
         };
         // The target would give up on a connection without media.
-        if self.context.streams.silence(broadcast.name()).is_none_or(|it| it > TIMEOUT)
-            || broadcast.tracks().iter().all(|it| it.config().is_none())
+        if self.context.streams.silence(broadcast.name()).is_none_or(|silence| silence > TIMEOUT)
+            || broadcast.tracks().iter().all(|track| track.config().is_none())
         {
             return Ok(());
         }

@@ -89,8 +89,9 @@ impl Sources {
     fn pullers(&self, stream: &StreamName) -> Vec<NodeId> {
         let view = self.context.cluster.view().borrow().clone();
         let is_able = |node: &NodeId| {
-            view.node(*node)
-                .is_some_and(|it| it.state() == NodeState::Up && it.info.role == NodeRole::Origin)
+            view.node(*node).is_some_and(|record| {
+                record.state() == NodeState::Up && record.info.role == NodeRole::Origin
+            })
         };
         self.rules.entries().of(stream).map(|(node, _)| node).filter(is_able).collect()
     }
@@ -115,7 +116,8 @@ impl Sources {
 
     /// Takes a report that a stream has viewers.
     pub(super) fn note_viewers(&self, stream: &[u8]) {
-        let Some(stream) = str::from_utf8(stream).ok().and_then(|it| StreamName::parse(it).ok())
+        let Some(stream) =
+            str::from_utf8(stream).ok().and_then(|name| StreamName::parse(name).ok())
         else {
             return;
         };
@@ -148,14 +150,14 @@ impl Sources {
                 .streams
                 .list()
                 .iter()
-                .map(|it| it.name().clone())
+                .map(|broadcast| broadcast.name().clone())
                 .filter(&is_on_demand)
                 .collect();
             tokio::select! {
                 Some(stream) = demands.recv() => names = vec![stream],
                 _ = streams.changed() => continue,
                 () = tokio::time::sleep_until(due.into()), if !names.is_empty() => {
-                    names.retain(|it| self.context.sessions.viewers(it) + headwater_hls::service::viewers(&self.context.packager, it) > 0);
+                    names.retain(|name| self.context.sessions.viewers(name) + headwater_hls::service::viewers(&self.context.packager, name) > 0);
                 }
             }
             if Instant::now() >= due {

@@ -42,7 +42,7 @@ async fn describe(connection: &Connection) -> Result<Session<Described>, retina:
     // These fail only for a URL without a host.
     let _ = (url.set_username(""), url.set_password(None));
     let options = SessionOptions::default()
-        .creds(Some(credentials).filter(|it| !it.username.is_empty()))
+        .creds(Some(credentials).filter(|credentials| !credentials.username.is_empty()))
         .user_agent("headwater".into());
     let mut session = Session::describe(url, options).await?;
     for index in 0..session.streams().len() {
@@ -57,11 +57,10 @@ pub(super) async fn pull(sources: &Sources, connection: &Connection) -> anyhow::
     let silent = "the camera does not answer";
     let session = timeout(TIMEOUT, describe(connection)).await.context(silent)?.map_err(brief)?;
     let formats: Vec<_> = session.streams().iter().map(format_of).collect();
-    let others = session
-        .streams()
-        .iter()
-        .filter(|it| matches!(it.media(), "video" | "audio") && format_of(it).is_none());
-    let others: Vec<_> = others.map(|it| it.encoding_name().to_uppercase()).collect();
+    let others = session.streams().iter().filter(|stream| {
+        matches!(stream.media(), "video" | "audio") && format_of(stream).is_none()
+    });
+    let others: Vec<_> = others.map(|stream| stream.encoding_name().to_uppercase()).collect();
     let advice = format!(
         "the camera's {} is left out: set it to H.264 or H.265, and AAC",
         others.join(" and ")

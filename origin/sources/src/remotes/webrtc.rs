@@ -47,8 +47,10 @@ impl Resource {
     async fn create(&mut self, mut url: Url, offer: Bytes) -> anyhow::Result<Response<Bytes>> {
         for _ in 0..=REDIRECTS_MAX {
             let response = self.http.send(self.request(Method::POST, &url, offer.clone())?).await?;
-            let location =
-                response.headers().get(LOCATION).and_then(|it| url.join(it.to_str().ok()?).ok());
+            let location = response
+                .headers()
+                .get(LOCATION)
+                .and_then(|value| url.join(value.to_str().ok()?).ok());
             match location.clone().filter(|_| response.status().is_redirection()) {
                 Some(next) => url = next,
                 None => {
@@ -82,7 +84,7 @@ async fn local_address(url: &Url) -> anyhow::Result<IpAddr> {
     );
     let server = tokio::net::lookup_host(host)
         .await?
-        .min_by_key(|it| it.is_ipv6())
+        .min_by_key(|address| address.is_ipv6())
         .context("the host has no address")?;
     let any: IpAddr =
         if server.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
@@ -105,7 +107,7 @@ async fn connect(
         let (mut client, offer) =
             Client::offer(local_address(&url).await?, sends, sources.context.clock.now()).await?;
         let mut resource =
-            Resource { http, token: remote.token.as_ref().map(|it| it.0.clone()), url: None };
+            Resource { http, token: remote.token.as_ref().map(|token| token.0.clone()), url: None };
         let response = resource.create(url.clone(), offer.into()).await?;
         ensure!(response.status().is_success(), "the server answers {}", response.status());
         let answer = String::from_utf8_lossy(response.body()).into_owned();
@@ -163,13 +165,14 @@ pub(super) async fn push(
     connection: &Connection,
     broadcast: &Broadcast,
 ) -> anyhow::Result<()> {
-    let track = published_tracks(broadcast).into_iter().find(|it| it.kind() == MediaKind::Video);
+    let track =
+        published_tracks(broadcast).into_iter().find(|track| track.kind() == MediaKind::Video);
     let opus = sources.context.bridges.track(broadcast, AudioTarget::Opus, AUDIO_WAIT).await;
     let (mut client, _, _resource) = connect(sources, connection, true).await?;
     connection.connected();
-    let mut video = Reader(track.as_ref().map(|it| it.read(Start::Newest)), None);
+    let mut video = Reader(track.as_ref().map(|track| track.read(Start::Newest)), None);
     let mut audio = Reader(opus.as_ref().map(|(it, _)| it.read(Start::Newest)), None);
-    track.iter().for_each(|it| it.request_keyframe());
+    track.iter().for_each(|track| track.request_keyframe());
     // What the groups have already would arrive as a burst.
     for Reader(cursor, codec) in [&mut video, &mut audio] {
         while let Some(item) = cursor.as_mut().and_then(Cursor::try_next) {

@@ -197,8 +197,9 @@ async fn join_token(
 /// Removes the origin that has lost its data folder, which would count as a dead voter.
 async fn remove_predecessor(site: &Site, name: &str) -> Result<(), Problem> {
     let view = site.app.cluster.view().borrow().clone();
-    for node in
-        view.nodes().filter(|it| it.info.role == Role::Origin && it.info.name.as_str() == name)
+    for node in view
+        .nodes()
+        .filter(|origin| origin.info.role == Role::Origin && origin.info.name.as_str() == name)
     {
         if node.state() != NodeState::Down {
             let detail = format!(

@@ -69,8 +69,12 @@ pub(super) async fn remove_node(
     force: bool,
 ) -> Result<Vec<String>, Kept> {
     let (app, services) = (&site.app, site.services.as_ref());
-    let is_origin =
-        app.cluster.view().borrow().node(node).is_some_and(|it| it.info.role == Role::Origin);
+    let is_origin = app
+        .cluster
+        .view()
+        .borrow()
+        .node(node)
+        .is_some_and(|record| record.info.role == Role::Origin);
     let Some(services) = services.filter(|_| is_origin && app.cluster.role() == Role::Origin)
     else {
         check_proposal(app.cluster.remove(node).await)?;

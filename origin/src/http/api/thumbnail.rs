@@ -42,7 +42,7 @@ async fn get(site: Arc<Site>, call: Call) -> Result<Response, Problem> {
             .authorize_beside_session(&question)
             .await
             .and_then(|()| app.access.check_clear(stream))
-            .map_err(|it| errors::refused(&it, http, &app.access))?;
+            .map_err(|refusal| errors::refused(&refusal, http, &app.access))?;
     }
     let broadcast = app.streams.find(stream).ok_or_else(|| errors::no_such_stream(stream))?;
     let arrived = async {
