@@ -93,9 +93,8 @@ impl Config {
     /// # Errors
     /// Values conflict with each other.
     pub fn from_parts(raw: RawConfig, extended: ExtendedConfig) -> Result<Self, ConfigErrors> {
-        let mut tree = Tree::new(SCHEMAS);
+        let mut tree = extended.into_tree();
         raw.apply(&mut tree);
-        extended.apply(&mut tree);
         tree.validate(SCHEMAS).map(Self::of)
     }
 

@@ -1,6 +1,8 @@
 //! [`RawConfig`] and [`ExtendedConfig`]: released views of the configuration's tree. They get no new
 //! sections, and the node reads the tree itself.
 
+use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use headwater_config::{Tree, View};
@@ -120,6 +122,24 @@ pub struct ExtendedConfig {
     pub pull: Vec<Pull>,
     /// `[[push]]`
     pub push: Vec<Push>,
+    source: Source,
+}
+
+/// The tree that a view was taken from. It keeps the keys that no view shows, and is not itself compared
+/// or printed.
+#[derive(Clone, Default)]
+struct Source(Option<Arc<Tree>>);
+
+impl PartialEq for Source {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl fmt::Debug for Source {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("..")
+    }
 }
 
 impl View<Tree> for RawConfig {
@@ -195,6 +215,7 @@ impl View<Tree> for ExtendedConfig {
             record: tree.list().to_vec(),
             pull: tree.list().to_vec(),
             push: tree.list().to_vec(),
+            source: Source(Some(Arc::new(tree.clone()))),
         }
     }
 
@@ -239,6 +260,14 @@ impl ExtendedConfig {
     #[must_use]
     pub fn target_latency(&self, stream: &StreamName) -> Option<Duration> {
         self.tree().target_latency(stream)
+    }
+
+    /// The tree that this view was taken from, or the default one, with the view's values.
+    pub(super) fn into_tree(mut self) -> Tree {
+        let mut tree =
+            self.source.0.take().map_or_else(|| Tree::new(SCHEMAS), Arc::unwrap_or_clone);
+        self.apply(&mut tree);
+        tree
     }
 
     fn tree(&self) -> Tree {

@@ -52,6 +52,19 @@ fn the_default_file_reads_back_as_the_defaults() {
 }
 
 #[test]
+fn a_key_that_no_view_shows_outlasts_a_change_through_the_views() {
+    let read = |text| Config::read(Some(("f", text)), &[], []).unwrap();
+    let config = read("[limits]\ndownloads = 4");
+    let (mut raw, mut extended) = (config.values().clone(), config.extended().clone());
+    raw.srt.enabled = false;
+    extended.rooms.listeners = 7;
+    let changed = Config::from_parts(raw, extended).unwrap();
+    let expected = read("[limits]\ndownloads = 4\n[srt]\nenabled = false\n[rooms]\nlisteners = 7");
+    assert_eq!(Vec::from_iter(changed.tree.differences(&expected.tree)), [""; 0]);
+    assert!(changed.is_given("limits.downloads"));
+}
+
+#[test]
 fn nested_and_repeated_sections_come_from_the_file_or_from_variables() {
     let text = "[rtmp.tls]\n[[auth.users]]\nname = 'a'\npassword = 'hidden'\nplay = '**'";
     let variables = [
