@@ -10,8 +10,9 @@ build() {
   return "$built"
 }
 
+# Without the examples, which clippy checks.
 list_tests() {
-  cargo nextest list --locked --workspace --list-type binaries-only --message-format json >"$OUT/binaries.json"
+  cargo nextest list --locked --workspace --tests --list-type binaries-only --message-format json >"$OUT/binaries.json"
 }
 
 build_release() {

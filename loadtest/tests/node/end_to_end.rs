@@ -1,21 +1,10 @@
 //! Runs the load generator against a real node: every ingest protocol, WHEP viewers, no lost frame.
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use std::path::PathBuf;
 use std::process::Command;
 
 use headwater_loadtest::compare::node::{Node, free_ports};
 
-/// The node's program: `E2E_HEADWATER`, or the one built beside this test.
-fn program() -> PathBuf {
-    if let Some(named) = std::env::var_os("E2E_HEADWATER") {
-        return named.into();
-    }
-    let test = std::env::current_exe().unwrap();
-    let binary = test.ancestors().nth(2).unwrap().join("headwater");
-    assert!(binary.exists(), "not built: cargo build --package headwater");
-    binary
-}
+use crate::program;
 
 fn run(arguments: &[&str]) -> (Option<i32>, String, String) {
     let program = env!("CARGO_BIN_EXE_headwater-loadtest");

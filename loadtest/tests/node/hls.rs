@@ -1,8 +1,5 @@
 //! Runs LL-HLS viewers against a real node with a real publisher.
-#![allow(clippy::disallowed_methods, reason = "driver: waits")]
-#![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test fails by panicking")]
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,16 +18,7 @@ use headwater_loadtest::view::{Crowd, Signalling, Target};
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 const VIEWERS: u64 = 12;
 
-/// The node's program: `E2E_HEADWATER`, or the one built beside this test.
-fn program() -> PathBuf {
-    if let Some(named) = std::env::var_os("E2E_HEADWATER") {
-        return named.into();
-    }
-    let test = std::env::current_exe().unwrap();
-    let binary = test.ancestors().nth(2).unwrap().join("headwater");
-    assert!(binary.exists(), "not built: cargo build --package headwater");
-    binary
-}
+use crate::program;
 
 async fn until(what: &str, mut done: impl FnMut() -> bool) {
     let wait = async {

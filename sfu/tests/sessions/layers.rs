@@ -1,19 +1,10 @@
 //! Layer switching and keyframe-only mode within one session.
-#![allow(
-    clippy::disallowed_methods,
-    clippy::unwrap_used,
-    clippy::expect_used,
-    reason = "tests drive sockets and clocks"
-)]
-
-mod client;
-mod source;
 
 use std::time::Duration;
 
-use client::viewer::{FRAME, RECEIVE, broadcast, join, media, run_for};
-use client::{session, sfu};
-use source::{Source, h264, vp8};
+use crate::client::viewer::{FRAME, RECEIVE, broadcast, join, media, run_for};
+use crate::client::{session, sfu};
+use crate::source::{Source, h264, vp8};
 use str0m::RtcConfig;
 use str0m::media::{KeyframeRequestKind, MediaData};
 

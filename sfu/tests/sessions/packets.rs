@@ -1,18 +1,10 @@
 //! Publishers at the packet level: malformed payloads and spoofed packets.
-#![allow(
-    clippy::disallowed_methods,
-    clippy::unwrap_used,
-    clippy::expect_used,
-    reason = "tests drive sockets and clocks"
-)]
-
-mod client;
 
 use std::net::SocketAddr;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
 
-use client::{Client, TIMEOUT, session, sfu, stream};
+use crate::client::{Client, TIMEOUT, session, sfu, stream};
 use headwater_sfu::{CloseReason, IncomingFrame, PublisherSink, Sfu, SinkClosed};
 use str0m::change::SdpAnswer;
 use str0m::format::Codec;

@@ -1,21 +1,12 @@
 //! Viewers on loopback sockets: frames written to the bus reach the player unchanged.
-#![allow(
-    clippy::disallowed_methods,
-    clippy::unwrap_used,
-    clippy::expect_used,
-    reason = "tests drive sockets and clocks"
-)]
-
-mod client;
-mod source;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use client::viewer::{FRAME, RECEIVE, broadcast, join, media, run_for};
-use client::{Client, TIMEOUT, session, sfu, stream, without_rtx};
+use crate::client::viewer::{FRAME, RECEIVE, broadcast, join, media, run_for};
+use crate::client::{Client, TIMEOUT, session, sfu, stream, without_rtx};
+use crate::source::{Source, aac, av1, h264, opus, vp8, vp9, wall_now};
 use headwater_sfu::{CloseReason, PlayTracks, Sfu, SfuError};
-use source::{Source, aac, av1, h264, opus, vp8, vp9, wall_now};
 use str0m::media::{Direction, KeyframeRequestKind, MediaData, MediaKind};
 use str0m::{Event, RtcConfig};
 

@@ -1,17 +1,9 @@
 //! Publishers on loopback sockets: offer, ICE, DTLS, and frames at the sink.
-#![allow(
-    clippy::disallowed_methods,
-    clippy::unwrap_used,
-    clippy::expect_used,
-    reason = "tests drive sockets and clocks"
-)]
-
-mod client;
 
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
 
-use client::{Client, TIMEOUT, session, sfu, stream, without_rtx};
+use crate::client::{Client, TIMEOUT, session, sfu, stream, without_rtx};
 use headwater_media::MediaKind as Kind;
 use headwater_sfu::{
     CloseReason, IncomingCodec, IncomingFrame, PatchOutcome, PublisherSink, SfuError, SinkClosed,

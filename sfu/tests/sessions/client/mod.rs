@@ -1,11 +1,4 @@
 //! A WebRTC test client: a second str0m instance on a loopback socket.
-#![allow(
-    dead_code,
-    clippy::disallowed_methods,
-    clippy::unwrap_used,
-    clippy::expect_used,
-    reason = "each test binary uses a part; a driver"
-)]
 
 pub(crate) mod viewer;
 

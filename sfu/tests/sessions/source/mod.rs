@@ -1,10 +1,4 @@
 //! A live source for viewer tests: tracks on a bus, written at 50 fps.
-#![allow(
-    dead_code,
-    clippy::disallowed_methods,
-    clippy::unwrap_used,
-    reason = "each test uses a part"
-)]
 
 use std::sync::Arc;
 use std::time::SystemTime;

@@ -1,0 +1,14 @@
+//! Sessions of real WebRTC clients with the SFU, on loopback sockets.
+#![allow(
+    clippy::disallowed_methods,
+    clippy::unwrap_used,
+    clippy::expect_used,
+    reason = "tests drive sockets and clocks"
+)]
+
+mod client;
+mod layers;
+mod packets;
+mod play;
+mod publish;
+mod source;
