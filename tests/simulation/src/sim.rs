@@ -190,14 +190,12 @@ fn a_bad_day_breaks_no_rule_and_all_settles() {
 /// Runs seeds with a planted bug until one detects it; `first` is a seed known to do so. That seed
 /// must pass without the bug, or it has detected something else.
 fn must_be_caught(first: u64, options: Options) {
-    let most = BUG_SEEDS_MAX;
-    let Outcome { total, failures, .. } = run_seeds(first, most, options, 1);
-    let Some((seed, error)) = failures.first() else {
-        panic!("{most} seeds did not detect the bug: {total:?}");
-    };
+    let catches = |seed| Some((seed, run(seed, options).err()?));
+    let caught = (first..first + BUG_SEEDS_MAX).find_map(catches);
+    let (seed, error) = caught.expect("a seed detects the bug");
     let healthy =
         Options { vote_unsynced: false, leader_restore: false, guessed_numbers: false, ..options };
-    let passed = run(*seed, healthy);
+    let passed = run(seed, healthy);
     assert!(passed.is_ok(), "seed {seed}, with the bug: {error}; without it: {passed:?}");
 }
 

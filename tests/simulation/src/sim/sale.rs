@@ -215,14 +215,13 @@ fn a_sale_loses_nothing_to_disks_and_operators() {
 
 /// Runs seeds from `first` with a planted bug, until one fails with these words.
 fn must_be_caught(bug: Bug, first: u64, words: &str) {
-    let planted = |seed| match simulate(day(seed, Some(bug))) {
-        Err(error) if error.contains(words) => Err(error),
-        _ => Ok(()),
+    let catches = |seed| {
+        let error = simulate(day(seed, Some(bug))).err()?;
+        error.contains(words).then_some((seed, error))
     };
-    let seeds = (first, super::BUG_SEEDS_MAX);
-    let Outcome { failures, .. } = run_days(seeds, 1, planted, |(), ()| {});
-    let (seed, error) = failures.first().unwrap_or_else(|| panic!("no seed caught {bug:?}"));
-    let healthy = simulate(day(*seed, None));
+    let caught = (first..first + super::BUG_SEEDS_MAX).find_map(catches);
+    let (seed, error) = caught.unwrap_or_else(|| panic!("no seed caught {bug:?}"));
+    let healthy = simulate(day(seed, None));
     assert!(healthy.is_ok(), "seed {seed}, with the bug: {error}; without it: {healthy:?}");
 }
 
