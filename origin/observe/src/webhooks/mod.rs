@@ -1,6 +1,8 @@
 //! `[[webhooks]]`: tells the operator's services about streams, sessions, lots and publishers' problems.
 
 mod delivery;
+#[cfg(test)]
+mod tests;
 
 use async_trait::async_trait;
 use headwater_context::Context;
