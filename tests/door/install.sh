@@ -25,10 +25,16 @@ need_apt() {
   fi
 }
 
+# need_crate NAME@VERSION: builds a tool without optimization, which would take longer than it saves.
+need_crate() {
+  echo "cargo install $1 (several minutes, once)"
+  CARGO_TARGET_DIR=$TOOLS/build CARGO_PROFILE_DEV_DEBUG=false \
+    cargo install --locked --quiet --debug --root "$TOOLS/cargo" "$1"
+}
+
 need_nextest() {
   command -v cargo-nextest >/dev/null && return 0
-  echo "cargo install cargo-nextest (several minutes, once)"
-  CARGO_TARGET_DIR=$TOOLS/nextest-build cargo install --locked --quiet cargo-nextest
+  need_crate cargo-nextest@0.9.143
 }
 
 # conda-forge has a build of cargo-deny; compiling it takes several minutes.
@@ -39,8 +45,7 @@ need_cargo_deny() {
     micromamba create --quiet --yes --prefix "$TOOLS/deny" --channel conda-forge cargo-deny=0.19 >/dev/null &&
       return 0
   fi
-  echo "cargo install cargo-deny (several minutes, once)"
-  CARGO_TARGET_DIR=$TOOLS/deny-build cargo install --locked --quiet --debug --root "$TOOLS/deny" cargo-deny@0.19.0
+  need_crate cargo-deny@0.19.0
 }
 
 # A static ffmpeg with the WHIP muxer, which Debian's lacks. It comes inside a Python package.
