@@ -14,7 +14,7 @@ const FILES = {
   '/players/shaka.js': path.join(HERE, 'node_modules/shaka-player/dist/shaka-player.compiled.js'),
   '/players/video.js': path.join(HERE, 'node_modules/video.js/dist/video.min.js'),
 };
-const TYPES = { '.html': 'text/html', '.js': 'text/javascript' };
+const TYPES = { '.html': 'text/html', '.js': 'text/javascript', '.mp4': 'video/mp4' };
 
 /**
  * HLS players in the browser. All use their defaults except Video.js: in low-latency mode it starts, and resumes, at
@@ -27,15 +27,18 @@ function fileOf(pathname) {
   return module ? path.join(WEB, module[1]) : FILES[pathname];
 }
 
-/** Serves the page from a different origin than the node's. `/site?html=…` is a customer's own page. */
-export async function servePlayers() {
+/**
+ * Serves the page from a different origin than the node's. `/site?html=…` is a customer's own page. `files` maps further
+ * routes to files.
+ */
+export async function servePlayers(files = {}) {
   const server = http.createServer((request, response) => {
     const { pathname, searchParams } = new URL(request.url, 'http://players');
     if (pathname === '/site') {
       response.writeHead(200, { 'content-type': 'text/html' }).end(`<!doctype html>\n${searchParams.get('html')}`);
       return;
     }
-    const file = fileOf(pathname);
+    const file = files[pathname] ?? fileOf(pathname);
     if (!file) {
       response.writeHead(404).end();
       return;

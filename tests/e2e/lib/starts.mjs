@@ -6,6 +6,7 @@ import { percentile } from './wait.mjs';
 /** Covers the first three segment boundaries, where players have stalled in the past. */
 const OBSERVED_MS = 7000;
 const TIMEOUT_MS = 15_000;
+const SEGMENT_MS = 2000;
 /** The frame rate is measured from this long after the first frame, once the start has settled. */
 const SETTLED_MS = 2000;
 /** A gap between frames that a viewer notices. */
@@ -16,22 +17,28 @@ const SILENT_MS = 3500;
 const FULL_RATE = 0.93;
 
 /** Summarizes the page's record of one start. */
-export function summary({ began, now, frames, requests, errors, delays }) {
+export function summary({ began, now, frames, requests, errors, delays, control }) {
   const [first] = frames;
   if (!first) return { played: false, errors, silentMs: longestGap(requests, began, now) };
   const shown = frames.map(([at]) => at);
-  const settled = frames.filter(([at]) => at >= first[0] + SETTLED_MS);
-  const presented = settled.length ? settled.at(-1)[1] - settled[0][1] : 0;
+  const settledAt = first[0] + SETTLED_MS;
   const steps = shown.map((at, i) => (shown[i + 1] ?? now) - at);
   return {
     played: true,
     startupMs: Math.round(first[0] - began),
-    fps: presented / ((now - first[0] - SETTLED_MS) / 1000),
+    fps: frameRate(frames, settledAt, now),
+    controlFps: control ? frameRate(control, settledAt, now) : null,
     freezes: steps.filter((step) => step > FREEZE_MS).map(Math.round),
     silentMs: Math.round(longestGap(requests, first[0], now)),
     latencyMs: percentile(delays.slice(-60), 0.5),
     errors,
   };
+}
+
+function frameRate(frames, from, until) {
+  const later = frames.filter(([at]) => at >= from);
+  const presented = later.length ? later.at(-1)[1] - later[0][1] : 0;
+  return presented / ((until - from) / 1000);
 }
 
 /** The longest time without a media request in flight. */
@@ -49,7 +56,8 @@ export function fault(start, sourceFps) {
   if (!start.played) return 'no frame';
   if (!Number.isFinite(start.fps + start.silentMs)) return 'not measured';
   if (start.silentMs > SILENT_MS) return 'stopped requesting media';
-  if (start.fps < sourceFps * FULL_RATE) return 'low frame rate';
+  if (start.controlFps === 0) return 'the control did not play';
+  if (start.fps < Math.min(sourceFps, start.controlFps ?? sourceFps) * FULL_RATE) return 'low frame rate';
   return null;
 }
 
@@ -58,19 +66,21 @@ export function formatStart(player, source, start, sourceFps, expectedFps = sour
   const errors = start.errors.length ? `; errors: ${[...new Set(start.errors)].join(', ')}` : '';
   const judged = (fault(start, expectedFps) ?? 'ok').padEnd(24);
   if (!start.played) return `${named} ${judged} ${errors}`;
+  const control = start.controlFps === null ? '' : ` (control ${start.controlFps.toFixed(1)})`;
   return (
-    `${named} ${judged} ${start.fps.toFixed(1)} of ${sourceFps} fps, ` +
+    `${named} ${judged} ${start.fps.toFixed(1)} of ${sourceFps} fps${control}, ` +
     `latency ${start.latencyMs ?? '?'} ms, first frame after ${start.startupMs} ms, ` +
     `freezes [${start.freezes}] ms, longest request pause ${start.silentMs} ms${errors}`
   );
 }
 
-/** Starts `player` once on a fresh page, at a random moment of a segment of `segmentMs`. */
-export async function startOnce(browser, players, player, url, segmentMs = 2000) {
+/** Starts `player` once on a fresh page, at a random moment of a segment. `withControl`, a file plays beside it. */
+export async function startOnce(browser, players, player, url, { withControl }) {
   const page = await openPlayer(browser, players, player);
   try {
-    await sleep(Math.random() * segmentMs);
-    return summary(await page.evaluate((given) => window.watch(...given), [player, url, OBSERVED_MS, TIMEOUT_MS]));
+    await sleep(Math.random() * SEGMENT_MS);
+    const options = { observeMs: OBSERVED_MS, timeoutMs: TIMEOUT_MS, withControl };
+    return summary(await page.evaluate((given) => window.watch(...given), [player, url, options]));
   } finally {
     await page.context().close();
   }

@@ -130,8 +130,24 @@ function counts() {
   };
 }
 
+/** Plays a local file beside the player. Resolves to its frames, which show what this machine can present just now. */
+async function playControl() {
+  const video = Object.assign(document.createElement('video'), { muted: true, width: 160 });
+  video.src = URL.createObjectURL(await (await fetch('/control.mp4')).blob());
+  document.body.append(video);
+  const frames = [];
+  const note = (_, { presentationTime, presentedFrames }) => {
+    frames.push([presentationTime, presentedFrames]);
+    video.requestVideoFrameCallback(note);
+  };
+  video.requestVideoFrameCallback(note);
+  await video.play();
+  return frames;
+}
+
 /** Plays until `observeMs` after the first frame, for which it waits at most `timeoutMs`. */
-async function watch(name, url, observeMs, timeoutMs) {
+async function watch(name, url, { observeMs, timeoutMs, withControl }) {
+  const control = withControl ? await playControl() : null;
   await play(name, url);
   const { frames, began } = window.seen;
   const pause = () =>
@@ -140,7 +156,7 @@ async function watch(name, url, observeMs, timeoutMs) {
     });
   while (!frames.length && performance.now() < began + timeoutMs) await pause();
   while (frames.length && performance.now() < frames[0][0] + observeMs) await pause();
-  return report();
+  return { ...report(), control };
 }
 
 const name = new URLSearchParams(window.location.search).get('player');

@@ -1,7 +1,8 @@
 // HLS players start at random moments of a segment: each must show the full frame rate and keep requesting media.
 //
 // `tests/run long starts` is the full series: 20 starts of each player with each source, on an idle machine and with
-// two busy loops beside the browser. Otherwise there are only a few starts.
+// two busy loops beside the browser. Otherwise there are only a few starts, and the full frame rate is that of a
+// file that plays in the same page.
 import assert from 'node:assert/strict';
 import os from 'node:os';
 import { after, before, test } from 'node:test';
@@ -12,6 +13,7 @@ import { LONG, countOr, selected } from '../lib/options.mjs';
 import { PLAYERS, servePlayers } from '../lib/players.mjs';
 import { Program } from '../lib/processes.mjs';
 import { publishPattern, useFixture } from '../lib/fixture.mjs';
+import { ffmpeg, scratchFolder } from '../lib/services.mjs';
 import { fault, formatStart, startOnce } from '../lib/starts.mjs';
 import { report } from '../lib/wait.mjs';
 
@@ -22,18 +24,20 @@ const count = countOr(1);
  */
 const atOnce = (load) => (LONG && load === 'idle' ? Math.max(1, Math.floor(os.availableParallelism() / 2)) : 2);
 const FPS = 30;
-/** The frame rate that a start is judged by. Two players at once get too little CPU to present every frame. */
-const expectedFps = (load) => (load === 'busy' ? 0 : LONG ? FPS : (FPS * 2) / 3);
+/** The frame rate that a start is judged by. */
+const expectedFps = (load) => (load === 'busy' ? 0 : FPS);
 /** Time for the playlist to reach the length that players need to start. */
 const FILLED_MS = 8000;
-/** One start in this many may fail, and always at least one. */
+/** One start in this many may fail, and one in each part of the full series. */
 const FAULTS_ONE_IN = 100;
 
 const env = { HEADWATER_DEMO__WIDTH: '640', HEADWATER_DEMO__HEIGHT: '360', HEADWATER_DEMO__BITRATE: '1Mbps' };
 const fixture = useFixture('starts', { command: 'demo', env });
 let players;
 before(async () => {
-  players = await servePlayers();
+  const control = `${scratchFolder()}/control.mp4`;
+  ffmpeg(`-f lavfi -i testsrc2=s=640x360:r=${FPS}:d=30 -c:v libx264 -preset ultrafast -b:v 1M ${control}`);
+  players = await servePlayers({ '/control.mp4': control });
 });
 after(() => players?.stop());
 
@@ -74,7 +78,8 @@ for (const load of loads) {
       const queue = Array.from({ length: count }, () => playerNames).flat();
       const startAll = async () => {
         for (let player = queue.shift(); player; player = queue.shift()) {
-          const start = await startOnce(browser, players, player, `${fixture.node.url}/hls/${stream}/index.m3u8`);
+          const url = `${fixture.node.url}/hls/${stream}/index.m3u8`;
+          const start = await startOnce(browser, players, player, url, { withControl: !LONG });
           console.log(formatStart(player, `${source}, ${load}`, start, FPS, expectedFps(load)));
           seen.push({ player, ...start, fault: fault(start, expectedFps(load)) });
         }
@@ -85,7 +90,10 @@ for (const load of loads) {
       await end();
       report(`starts-${source}-${load}`, seen);
       const faults = seen.filter(({ fault: found }) => found);
-      assert.ok(faults.length <= Math.max(1, seen.length / FAULTS_ONE_IN), `${faults.length} of ${seen.length}`);
+      assert.ok(
+        faults.length <= Math.max(LONG ? 1 : 0, seen.length / FAULTS_ONE_IN),
+        `${faults.length} of ${seen.length}`,
+      );
     });
   }
 }
