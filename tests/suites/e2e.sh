@@ -35,32 +35,16 @@ run_specs() {
     "${files[@]/%/.test.mjs}")
 }
 
-# first_try NAME…: notes the files that fail, and keeps their failures out of the totals.
-first_try() {
-  local name
-  for name in "$@"; do
-    run_specs "$name" | sed -u 's/^ℹ fail /ℹ failed at the first try /' || echo "$name" >>"$OUT/e2e-failed-once"
-  done
-}
-
 run_all_specs() {
-  local name rest=() again
+  local name rest=() status=0
   for name in $(list_specs); do
     [[ " ${E2E_FIRST[*]} ${E2E_SECOND[*]} " == *" $name "* ]] || rest+=("$name")
   done
-  : >"$OUT/e2e-failed-once" || return
 
   # Printed afterwards, so that the two reports do not interleave.
-  first_try "${E2E_SECOND[@]}" >"$OUT/e2e-second.log" 2>&1 &
-  first_try "${E2E_FIRST[@]}"
-  wait $! || return
+  run_specs "${E2E_SECOND[@]}" >"$OUT/e2e-second.log" 2>&1 &
+  run_specs "${E2E_FIRST[@]}" || status=1
+  wait $! || status=1
   cat "$OUT/e2e-second.log"
-  first_try "${rest[@]}"
-
-  # Browsers and encoders run in real time, so a machine that stalls for a second can fail a test.
-  mapfile -t again <"$OUT/e2e-failed-once" || return
-  if ((${#again[@]})); then
-    echo "FAILED ONCE, and now run a second time: ${again[*]}"
-    run_specs "${again[@]}"
-  fi
+  run_specs "${rest[@]}" && return "$status"
 }

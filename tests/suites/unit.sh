@@ -18,7 +18,9 @@ unit() {
     arguments+=(-E "$filter")
   done
   has verbose && arguments+=(--no-capture)
-  nextest --profile ci --status-level slow --final-status-level flaky "${arguments[@]}"
+  # Most of the time goes to waiting for encoders and timers.
+  has verbose || arguments+=(--test-threads "${NEXTEST_TEST_THREADS:-$((2 * $(nproc)))}")
+  nextest --status-level slow --final-status-level fail "${arguments[@]}"
 }
 
 # nextest ARGUMENT…: runs tests that `build` has built.

@@ -473,30 +473,26 @@ async fn an_invalid_host_header_gets_a_problem_and_closes_the_connection() {
 async fn a_drain_ends_within_its_time_whatever_clients_do() {
     let node = Running::start("drain", |raw| {
         raw.general.drain_timeout = Duration::from_millis(500);
-        raw.limits.http_header_timeout = Duration::from_secs(60);
+        raw.limits.http_header_timeout = 2 * TIMEOUT;
     })
     .await;
     // A request that is never completed.
     let mut stream = TcpStream::connect(node.http).await.unwrap();
     stream.write_all(b"GET /healthz HTTP/1.1\r\nHost:").await.unwrap();
     let address = node.http;
-    let began = Instant::now();
-    node.stop().await.unwrap();
-    assert!(began.elapsed() < Duration::from_secs(3), "{:?}", began.elapsed());
+    tokio::time::timeout(TIMEOUT, node.stop()).await.unwrap().unwrap();
     assert!(TcpStream::connect(address).await.is_err());
 }
 
 #[tokio::test]
 async fn an_idle_node_drains_immediately_and_removes_its_record() {
-    let node = Running::start("idle", |_| {}).await;
+    let node = Running::start("idle", |raw| raw.general.drain_timeout = 2 * TIMEOUT).await;
     assert_eq!(node.get("/readyz").await.status, 200);
     let record = headwater::node::read_record(&crate::support::folder("idle")).unwrap();
     assert_eq!(record.api, format!("http://{}", node.http));
     let health = node.app.health.clone();
-    let began = Instant::now();
     node.begin_drain();
-    node.stop().await.unwrap();
-    assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
+    tokio::time::timeout(TIMEOUT, node.stop()).await.unwrap().unwrap();
     assert_eq!(health.ready().reasons, ["the node is draining"]);
     assert!(headwater::node::read_record(&crate::support::folder("idle")).is_err());
 }

@@ -12,7 +12,6 @@ import { report, until } from '../lib/wait.mjs';
 const STREAM = 'show/goes-on';
 /** Longest allowed freeze. */
 const FREEZE_MAX_MS = STRICT ? 250 : 5000;
-const TRIES_MAX = 3;
 
 let browser;
 const running = [];
@@ -70,22 +69,9 @@ async function drain(name, owner, { paused = false } = {}) {
   first.program.child.kill('SIGTERM');
   const at = () => page.evaluate(() => window.playerOf('whep').player.route.server.url);
   await until('the player has moved', async () => (await at()) === second.url);
+  const moved = await page.evaluate(() => window.playerOf('whep').player.route.moved);
+  assert.ok(moved.inOrder, `the player considered the node dead:\n${first.program.log()}`);
   return { page, first };
-}
-
-/**
- * Repeats `drain` until the player moves because the node announced the drain. If the machine stalls, the player may
- * rightly consider the node dead instead.
- */
-async function drainGracefully(name, owner, options) {
-  for (let tries = 1; ; tries += 1) {
-    const { page, first } = await drain(`${name}-${tries}`, owner, options);
-    const moved = await page.evaluate(() => window.playerOf('whep').player.route.moved);
-    if (moved.inOrder) return { page, first };
-    assert.ok(tries < TRIES_MAX, `the player considered the node dead:\n${first.program.log()}`);
-    await page.close();
-    await stopAll();
-  }
 }
 
 async function assertNoInterruption({ page, first }, name) {
@@ -99,7 +85,7 @@ async function assertNoInterruption({ page, first }, name) {
 }
 
 test('a WHEP viewer sees no interruption when its node drains', async () => {
-  const { page, first } = await drainGracefully('drain', 1);
+  const { page, first } = await drain('drain', 1);
   await until('the node has exited', () => !first.program.alive);
   for (const which of ['whep', 'hls']) await waitForFrames(page, which, { frames: 45 });
   await assertNoInterruption({ page, first }, 'drain');
@@ -108,7 +94,7 @@ test('a WHEP viewer sees no interruption when its node drains', async () => {
 });
 
 test('a draining node keeps its publishers until its viewers have left', async () => {
-  const { page, first } = await drainGracefully('drain-owner', 0, { paused: true });
+  const { page, first } = await drain('drain-owner', 0, { paused: true });
   // The other node got the stream from the draining one.
   await assertNoInterruption({ page, first }, 'drain-owner');
   await until('the node has exited', () => !first.program.alive);

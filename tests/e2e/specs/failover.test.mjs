@@ -17,7 +17,6 @@ const BOUNDS = {
   killed: { hls: 1000, hlsAudio: 1000, whep: 1000 },
   stopped: { hls: 1500, hlsAudio: 1500, whep: 1500 },
 };
-const TRIES_MAX = 3;
 /** Mean brightness (0 to 255) below which a frame counts as black; the test pattern is far brighter. */
 const BLACK_BELOW = 30;
 
@@ -132,16 +131,10 @@ test('a player continues from the next node when its own dies', async () => {
   await owner.live(STREAM);
   const servers = [first, third, owner].map(({ url }) => url).join(',');
   const query = new URLSearchParams({ servers, compare: '1' });
-  let page;
-  for (let tries = 1; ; tries += 1) {
-    page = await open(browser, 'failover-play', `${first.url}/play/${STREAM}?${query}`);
-    await Promise.all(['whep', 'hls'].map((which) => waitForFrames(page, which, { frames: 60 })));
-    const at = await Promise.all(['whep', 'hls'].map((which) => nodeOf(page, which)));
-    // A node that stalls for a second is considered dead.
-    if (at.every((url) => url === first.url)) break;
-    assert.ok(tries < TRIES_MAX, 'players keep leaving a healthy node');
-    await page.context().close();
-  }
+  const page = await open(browser, 'failover-play', `${first.url}/play/${STREAM}?${query}`);
+  await Promise.all(['whep', 'hls'].map((which) => waitForFrames(page, which, { frames: 60 })));
+  for (const which of ['whep', 'hls'])
+    assert.equal(await nodeOf(page, which), first.url, `${which} left a healthy node`);
   await page.evaluate(watch);
   await until('LL-HLS outputs audio', () => page.evaluate(() => window.watched.seen.hlsAudio > 0));
   await survives(page, 'killed', () => first.program.child.kill('SIGKILL'), third);

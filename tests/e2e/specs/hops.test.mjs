@@ -12,7 +12,6 @@ import { report, until } from '../lib/wait.mjs';
 const STREAM = 'far/away';
 const HLS_P95_MS = 1000;
 const WHEP_OVER_FLOOR_MS = 50;
-const TRIES_MAX = 3;
 
 let browser;
 const nodes = [];
@@ -45,15 +44,10 @@ test('two relay hops add little latency', async () => {
   const page = await open(browser, 'hops-first', `${leaf.url}/play/${STREAM}?hls=0`);
   // After a brief stall of the other relay, the leaf may subscribe at the origin for a while.
   const planned = async () => nodes[(await tree(leaf)).coming?.parent - 1] === other;
-  let whep;
-  let hls;
-  for (let tries = 1; ; tries += 1) {
-    await until('the stream arrives through the other relay', planned, 90_000);
-    whep = await measureWhep(at(leaf), STREAM);
-    hls = await measureHls(at(leaf), STREAM);
-    if (await planned()) break;
-    assert.ok(tries < TRIES_MAX, 'the leaf keeps changing its parent');
-  }
+  await until('the stream arrives through the other relay', planned, 90_000);
+  const whep = await measureWhep(at(leaf), STREAM);
+  const hls = await measureHls(at(leaf), STREAM);
+  assert.ok(await planned(), 'the leaf has changed its parent');
   const { coming } = await tree(leaf);
   for (const one of [publisher, page]) await one.context().close();
   const over = whep.p50 - floor.p50;

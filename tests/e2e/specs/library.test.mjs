@@ -19,6 +19,9 @@ const FRAME_MS = 1000 / 30;
 const fixture = useFixture('library', {
   command: 'demo',
   env: {
+    HEADWATER_DEMO__WIDTH: '640',
+    HEADWATER_DEMO__HEIGHT: '360',
+    HEADWATER_DEMO__BITRATE: '1Mbps',
     HEADWATER_INGEST__RECONNECT_WINDOW: '6s',
     HEADWATER_RENDITIONS: '[{streams="ladder/*",ladder=["180p@200k"]}]',
   },

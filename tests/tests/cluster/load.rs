@@ -10,6 +10,8 @@ use tokio::process::Command;
 
 /// Viewers per protocol, two on each node.
 const VIEWERS: usize = 6;
+/// Seconds in which all viewers are connected after the kill. The first may pass before they notice it.
+const PLAYS_ON_FOR: usize = 8;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_load_generators_viewers_fail_over_when_their_node_dies() {
@@ -20,7 +22,7 @@ async fn the_load_generators_viewers_fail_over_when_their_node_dies() {
     for member in &trio.members {
         load.args(["--server", &format!("http://{}", member.http)]);
     }
-    let counts = [("--publish", "whip:1".to_owned()), ("--hold", "12s".to_owned())];
+    let counts = [("--publish", "whip:1".to_owned()), ("--hold", "90s".to_owned())];
     for (option, value) in counts {
         load.args([option, &value]);
     }
@@ -32,12 +34,22 @@ async fn the_load_generators_viewers_fail_over_when_their_node_dies() {
         load.stderr(Stdio::piped()).kill_on_drop(true).spawn().expect("the process starts");
     let mut progress = BufReader::new(load.stderr.take().expect("piped")).lines();
     let all = [format!("whep {VIEWERS} "), format!("hls {VIEWERS} ")];
-    let mut log = String::new();
+    let (mut log, mut played_on) = (String::new(), 0);
     while let Some(line) = progress.next_line().await.expect("text") {
         log += &(line.clone() + "\n");
-        if all.iter().all(|all| line.contains(all)) && trio.members[1].is_running() {
+        if !all.iter().all(|all| line.contains(all)) {
+            continue;
+        }
+        if trio.members[1].is_running() {
             // The first node has the publisher, so kill the second.
             trio.members[1].kill().await.expect("the node was running");
+            continue;
+        }
+        played_on += 1;
+        if played_on == PLAYS_ON_FOR {
+            let interrupt = format!("kill -INT {}", load.id().expect("it runs"));
+            let sent = Command::new("sh").args(["-c", &interrupt]).status().await;
+            assert!(sent.expect("a shell").success());
         }
     }
     load.wait().await.expect("the program exits");
