@@ -207,7 +207,7 @@ async fn renditions_are_listed_from_the_start_and_run_only_while_they_are_played
         [value("initialization=").to_owned(), format!("video-144p/{}.m4s", value("startNumber="))]
     {
         let response = node.client().get(&format!("/hls/{stream}/-/{name}")).await.unwrap();
-        assert_eq!(response.status, 200, "{name} of {manifest}");
+        assert_eq!(response.status, 200, "{name}: {:?}, of {manifest}", response.body);
     }
     advance(node, stream, "video-144p", 2).await;
     assert_matches_source(node, stream, "video-144p", 2).await;

@@ -594,9 +594,12 @@ impl HlsService {
         if let Some(current) = current.as_ref().filter(|it| has(it.version().snapshot())) {
             return Ok(Arc::clone(current));
         }
-        let previous = stream.previous(name, has);
+        let previous = stream.previous(name, &has);
         if is_planned && previous.is_none() {
-            return Box::pin(self.rendition(stream, name, FAR_BACKLOG)).await;
+            let caught_up = Box::pin(self.rendition(stream, name, FAR_BACKLOG)).await;
+            // A rendition that is slow to catch up may have the media all the same.
+            let with_media = || stream.get(name).filter(|it| has(it.version().snapshot()));
+            return caught_up.or_else(|problem| with_media().ok_or(problem));
         }
         match previous.or(current) {
             Some(source) => Ok(source),
