@@ -1,12 +1,13 @@
 # shellcheck shell=bash
-# Compares the crates' public Rust items with those of the released commits.
+# Compares the crates' public Rust items with those of a release.
 
-RELEASES=(1b10b3b 8889048)
+# Each release has what those before it offered, which `tests/tests/workspace/released_api.rs` also names.
+LAST_RELEASE=8889048
 
-describe 'long api' '[COMMIT…]' '30 min' 'cargo-semver-checks must find no break against the released commits.'
+describe 'long api' '[COMMIT…]' '10 min' 'cargo-semver-checks must find no break against the last release, or against COMMIT.'
 run_long_api() {
   local commit
-  ((${#NAMES[@]})) || NAMES=("${RELEASES[@]}")
+  ((${#NAMES[@]})) || NAMES=("$LAST_RELEASE")
   step "set up api" need_semver_checks && step "describe api" describe_api "$OUT/api" || return
   for commit in "${NAMES[@]}"; do
     step "describe $commit" describe_release "$commit" && step "api $commit" compare_api "$TOOLS/api/$commit"
