@@ -19,7 +19,7 @@ unit() {
   done
   has verbose && arguments+=(--no-capture)
   # Most of the time goes to waiting for encoders and timers.
-  has verbose || arguments+=(--test-threads "${NEXTEST_TEST_THREADS:-$((2 * $(nproc)))}")
+  has verbose || arguments+=(--test-threads "${NEXTEST_TEST_THREADS:-$(($(nproc) + 1))}")
   nextest --status-level slow --final-status-level fail "${arguments[@]}"
 }
 

@@ -237,29 +237,50 @@ fn encoder_with_size(
         command.args(["-pix_fmt", "yuv420p", "-sc_threshold", "0", "-threads", "1"]);
         command.args(["-g", &keyframes, "-keyint_min", &keyframes]);
     }
-    command.args(["-c:a", "aac", "-b:a", "96k", "-f", "mpegts"]);
+    command.args(["-c:a", "aac", "-aac_coder", "fast", "-b:a", "96k", "-f", "mpegts"]);
     command.arg(format!("srt://{srt}?mode=caller&streamid=publish:{stream}"));
     command.kill_on_drop(true).spawn().expect("ffmpeg is installed (tests/run does it)")
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn playlists_conform_with_real_encoders_over_srt() {
-    let mut fixture = Fixture::start("low-latency-srt").await;
+/// Follows a few streams at a time: one core must suffice for their encoders, the node and the checkers.
+async fn conform_over_srt(name: &str, streams: &[(&'static str, Option<&str>, u32, &'static str)]) {
+    let mut fixture = Fixture::start(name).await;
     let srt = fixture.srt.expect("SRT is on");
     let mut encoders = Vec::new();
-    for (name, rate, keyframes, rendition) in [
-        ("srt24", Some("24"), 48, "video"),
-        ("srt25", Some("25"), 50, "audio"),
-        ("srt29.97", Some("30000/1001"), 60, "video"),
-        ("srt30", Some("30"), 60, "video"),
-        ("srt50", Some("50"), 100, "video"),
-        ("srt59.94", Some("60000/1001"), 120, "video"),
-        ("srt60", Some("60"), 120, "video"),
-        ("srt-audio", None, 1, "audio"),
-    ] {
+    for &(name, rate, keyframes, rendition) in streams {
         encoders.push(encoder(srt, name, rate, keyframes));
         fixture.read(name, rendition);
     }
+    let violations = fixture.end().await;
+    assert!(violations.is_empty(), "\n{}", violations.join("\n"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn playlists_conform_with_real_encoders_at_film_and_pal_rates() {
+    let streams = [
+        ("srt24", Some("24"), 48, "video"),
+        ("srt25", Some("25"), 50, "audio"),
+        ("srt50", Some("50"), 100, "video"),
+        ("srt-audio", None, 1, "audio"),
+    ];
+    conform_over_srt("low-latency-pal", &streams).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn playlists_conform_with_real_encoders_at_ntsc_rates() {
+    let streams = [
+        ("srt29.97", Some("30000/1001"), 60, "video"),
+        ("srt30", Some("30"), 60, "video"),
+        ("srt59.94", Some("60000/1001"), 120, "video"),
+        ("srt60", Some("60"), 120, "video"),
+    ];
+    conform_over_srt("low-latency-ntsc", &streams).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn playlists_conform_with_real_encoders_that_reconnect() {
+    let mut fixture = Fixture::start("low-latency-returns").await;
+    let srt = fixture.srt.expect("SRT is on");
     let mut reconnecting = JoinSet::new();
     for (name, size, discontinuities) in
         [("srt-returns", "160x90", 0), ("srt-returns-larger", "320x180", 1)]
@@ -275,6 +296,6 @@ async fn playlists_conform_with_real_encoders_over_srt() {
         fixture.read_reconnecting(name, "video", Some(discontinuities));
     }
     let violations = fixture.end().await;
-    drop((encoders, reconnecting));
+    drop(reconnecting);
     assert!(violations.is_empty(), "\n{}", violations.join("\n"));
 }

@@ -144,7 +144,7 @@ export function waitUntilLive(page, timeoutMs = 20_000) {
   );
 }
 
-/** Whether a player's audio exceeds `AUDIBLE` within one second. */
+/** Whether a player's audio exceeds `AUDIBLE` within a second. That is the audio's own time: a busy browser starts late. */
 function isAudible(page, which) {
   return page.evaluate(
     async ([name, threshold]) => {
@@ -157,8 +157,8 @@ function isAudible(page, which) {
       context.createMediaStreamSource(new MediaStream(stream.getAudioTracks())).connect(analyser);
       const samples = new Float32Array(analyser.fftSize);
       let audible = false;
-      const end = performance.now() + 1000;
-      while (!audible && performance.now() < end) {
+      const [end, deadline] = [context.currentTime + 1, performance.now() + 10_000];
+      while (!audible && context.currentTime < end && performance.now() < deadline) {
         analyser.getFloatTimeDomainData(samples);
         audible = samples.some((sample) => Math.abs(sample) > threshold);
         await new Promise((resolve) => {
@@ -174,7 +174,10 @@ function isAudible(page, which) {
 
 /** Waits until a player outputs audio. */
 export function waitForAudio(page, which) {
-  return until(`${which} outputs audio`, () => isAudible(page, which));
+  return until(`${which} outputs audio`, async () => {
+    if (await isAudible(page, which)) return true;
+    throw new Error(`silence: ${JSON.stringify(await read(page, which))}`);
+  });
 }
 
 /**

@@ -7,7 +7,7 @@ import { STRICT } from './options.mjs';
 import { loopInPage } from './pages.mjs';
 import { playAll } from './fixture.mjs';
 import { openPlayer } from './players.mjs';
-import { percentile } from './wait.mjs';
+import { percentile, until } from './wait.mjs';
 
 const OBSERVED_MS = STRICT ? 15_000 : 6_000;
 /** A player's latency is fixed by its start, so watching it for longer adds little. */
@@ -42,6 +42,13 @@ export async function measureWhep(fixture, stream) {
   return whep;
 }
 
+function peerLatencies(peer) {
+  return until('hls.js reads the clock code', async () => {
+    const delays = await peer.evaluate(() => window.report().delays);
+    return delays.length > 0 && delays;
+  });
+}
+
 /**
  * Starts the library by HTTP, again and again. With `players`, plain hls.js plays beside it each time. Returns the
  * figures of all frames, and those of each start.
@@ -61,7 +68,7 @@ export async function measureHls(fixture, stream, players = null) {
     const samples = await page.evaluate(() => window.playerOf('hls').burntInClock.log.map(([, latency]) => latency));
     const { startupMs, stalls } = await read(page, 'hls');
     frames.push(...samples);
-    peerFrames.push(...((await peer?.evaluate(() => window.report().delays)) ?? []));
+    if (peer) peerFrames.push(...(await peerLatencies(peer)));
     starts.push({ ...figuresOf(samples), startupMs: Math.round(startupMs), stalls });
     await page.context().close();
     await peer?.context().close();

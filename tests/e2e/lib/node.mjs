@@ -13,6 +13,7 @@ export const ROOT = path.resolve(import.meta.dirname, '../../..');
 export const BINARY = process.env.E2E_HEADWATER ?? path.join(TARGET, 'debug/headwater');
 /** WebRTC uses one port per worker, counting up from the configured one. */
 export const WEBRTC_PORTS = 8;
+const FAVOUR = path.join(import.meta.dirname, 'favour');
 let nextPort = 21_000 + (process.pid % 1000) * 10;
 
 function freeTcp(port) {
@@ -46,11 +47,12 @@ export async function ports(count = 1) {
 
 /**
  * Starts a node and waits until it is ready. `env` adds or overrides settings; `join` is a node whose cluster it
- * joins, with `relay` as a relay. It listens on loopback, except for the protocols in `everywhere`, which listen on all addresses.
+ * joins, with `relay` as a relay. It listens on loopback, except for the protocols in `everywhere`, which listen on all
+ * addresses. A `favoured` node gets the CPU before other programs, as on a machine of its own.
  */
 export async function startNode(
   name,
-  { env = {}, args = [], command = 'serve', join = null, relay = false, everywhere = [] } = {},
+  { env = {}, args = [], command = 'serve', join = null, relay = false, everywhere = [], favoured = false } = {},
 ) {
   const at = {
     http: await ports(),
@@ -71,13 +73,9 @@ export async function startNode(
     HEADWATER_JOIN_TOKEN: joinToken(join, relay),
     ...(relay && { HEADWATER_CLUSTER__ROLE: 'relay' }),
   };
+  const [file, ...words] = [...(favoured ? [FAVOUR] : []), BINARY, command, '--data', data, ...args];
   const launch = (log) =>
-    new Program(log, BINARY, [command, '--data', data, ...args], {
-      RUST_LOG: process.env.RUST_LOG ?? 'info',
-      ...listen,
-      ...member,
-      ...env,
-    });
+    new Program(log, file, words, { RUST_LOG: process.env.RUST_LOG ?? 'info', ...listen, ...member, ...env });
   const program = launch(name);
   const url = `http://127.0.0.1:${at.http}`;
   const node = {

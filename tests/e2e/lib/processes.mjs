@@ -10,8 +10,8 @@ const running = new Set();
 process.on('exit', () => {
   for (const child of running) child.kill('SIGKILL');
 });
-// The test runner sends this when a file times out.
-process.on('SIGTERM', () => process.exit(1));
+// The test runner sends SIGTERM when a file times out.
+for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, () => process.exit(1));
 
 /** A running program; its output goes to `tests/out/{name}.log`. */
 export class Program {

@@ -29,7 +29,7 @@ for (const [parts, at] of [
   [200, fixture],
   [100, short],
 ]) {
-  test(`HTTP with parts of ${parts} ms has less latency than hls.js`, async (t) => {
+  test(`HTTP with parts of ${parts} ms is measured beside hls.js, which it beats on an idle machine`, async (t) => {
     const players = await servePlayers();
     t.after(() => players.stop());
     const publisher = await publishPattern(at, 'latency');

@@ -9,7 +9,9 @@ import { publishAs } from '../lib/encoders.mjs';
 import { playAll, useFixture } from '../lib/fixture.mjs';
 import { STRICT } from '../lib/options.mjs';
 import { openPlayer, servePlayers } from '../lib/players.mjs';
+import { Program } from '../lib/processes.mjs';
 import { startRelays } from '../lib/relays.mjs';
+import { ffmpeg, scratchFolder } from '../lib/services.mjs';
 import { summary } from '../lib/starts.mjs';
 import { OUT, report, until } from '../lib/wait.mjs';
 
@@ -17,11 +19,15 @@ const X264 = '-c:v libx264 -preset veryfast -g 60 -sc_threshold 0 -threads 1 -rc
 const LADDER_SOURCE = `${X264} -tune zerolatency -b:v 1200k -maxrate 1200k -bufsize 1200k`;
 
 const fixture = useFixture('renditions', {
+  // A node that is short of CPU suspends its renditions.
+  favoured: true,
   env: { HEADWATER_RENDITIONS: '[{streams="ladder/*",ladder=["270p@550k","180p@220k"]}]' },
 });
+const ladderSource = `${scratchFolder()}/ladder.mp4`;
 let players;
 let relays;
 before(async () => {
+  ffmpeg(`-f lavfi -i testsrc2=s=640x360:r=30:d=10 -pix_fmt yuv420p ${LADDER_SOURCE} ${ladderSource}`);
   players = await servePlayers();
   relays = await startRelays('renditions', await until('the origin runs', () => fixture.node));
 });
@@ -32,6 +38,14 @@ after(async () => {
 
 const publish = (stream, codec, options) =>
   fixture.keep(publishAs(`renditions-${stream.replace('/', '-')}`, fixture.node, stream, codec, options));
+/** Loops a file, which leaves the CPU to the transcoder and the player. */
+function publishForLadder(t, stream) {
+  const input = `-nostdin -loglevel warning -re -stream_loop -1 -i ${ladderSource} -re -f lavfi -i sine=r=48000`;
+  const output = `-c:v copy -c:a aac -aac_coder fast -b:a 96k -ac 2 -f flv rtmp://127.0.0.1:${fixture.node.ports.rtmp}/${stream}`;
+  const encoder = new Program(`renditions-${stream.replace('/', '-')}`, 'ffmpeg', `${input} ${output}`.split(' '));
+  t.after(() => encoder.kill());
+  return encoder;
+}
 const states = async (stream) =>
   (await fixture.node.api(`/api/v1/streams/${stream}`)).renditions.map(({ state }) => state);
 
@@ -61,15 +75,16 @@ test('B-frames, H.265 and AV1 play by WHEP without any configuration', async () 
   }
 });
 
-test('HLS and DASH players switch down and up over a ladder', async () => {
+test('HLS and DASH players switch down and up over a ladder', async (t) => {
   const runs = [['hls.js', 'hls'], ['shaka', 'hls'], ['dash.js', 'dash'], ...(STRICT ? [['shaka', 'dash']] : [])];
   for (const [player, format] of runs) {
     // A stream for each, so that every player has to start the middle rendition.
     const stream = `ladder/${player}-${format}`;
-    const encoder = publish(stream, LADDER_SOURCE);
+    const encoder = publishForLadder(t, stream);
     await fixture.node.live(stream);
     const page = await openPlayer(fixture.browser, players, player);
     const url = `${(await relays.leafOf(stream)).url}/${format}/${stream}/${format === 'hls' ? 'index.m3u8' : 'manifest.mpd'}`;
+    t.after(() => page.context().close());
     await page.evaluate((given) => window.play(...given), [player, url]);
     const counts = () => page.evaluate(() => window.counts());
     // Chooses again now and then: on a busy machine a player may give up on a rendition.
@@ -107,9 +122,9 @@ test('HLS and DASH players switch down and up over a ladder', async () => {
   }
 });
 
-test("a relay's WHEP viewer follows its link down and up the ladder", async () => {
+test("a relay's WHEP viewer follows its link down and up the ladder", async (t) => {
   const stream = 'ladder/whep';
-  publish(stream, LADDER_SOURCE);
+  publishForLadder(t, stream);
   await fixture.node.live(stream);
   const relay = await relays.leafOf(stream);
   const play = async (name) => {

@@ -59,8 +59,15 @@ async fn check(node: &Node, stream: &str, rendition: &str, codec: &str) {
     let name = format!("headwater-parts-{}-{rendition}.mp4", node.http.port());
     let file = std::env::temp_dir().join(name);
 
+    // All is fetched first: the window moves on while ffprobe runs.
+    let uri = complete.uri.as_deref().expect("a complete segment has a URI");
+    let segment = get(&client, &folder, uri).await;
+    let mut parts = Vec::new();
     for part in list.parts().take(PARTS) {
-        let media = get(&client, &folder, &part.uri).await;
+        parts.push((part, get(&client, &folder, &part.uri).await));
+    }
+
+    for (part, media) in parts {
         std::fs::write(&file, [&init[..], &media].concat()).expect("a file");
         let arguments = "-v error -count_packets -show_entries stream=codec_name,nb_read_packets \
             -of csv=p=0 FILE";
@@ -72,9 +79,7 @@ async fn check(node: &Node, stream: &str, rendition: &str, codec: &str) {
         assert!(packets > 0, "{} has no packets", part.uri);
     }
 
-    let uri = complete.uri.as_deref().expect("a complete segment has a URI");
-    let media = get(&client, &folder, uri).await;
-    std::fs::write(&file, [&init[..], &media].concat()).expect("a file");
+    std::fs::write(&file, [&init[..], &segment].concat()).expect("a file");
     let decode = "-hide_banner -nostdin -v error -xerror -i FILE -fps_mode passthrough \
         -enc_time_base:v demux -f null -";
     let output = run(&static_ffmpeg().expect("the static ffmpeg"), decode, &file).await;
