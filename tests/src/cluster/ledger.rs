@@ -114,6 +114,7 @@ impl Ledger {
             }
             match compare_segment(&mut state.segments, node, segment, discontinuity) {
                 Some((why, true)) => {
+                    let why = format!("{rendition} {}: {why}", segment.msn);
                     self.length_mismatches.insert((rendition.to_owned(), segment.msn, why));
                 }
                 Some((why, false)) => found.push(why),

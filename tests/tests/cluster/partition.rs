@@ -1,5 +1,6 @@
 //! Network partitions, created with nftables in the test's own network namespace.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -73,7 +74,6 @@ async fn short_partition() {
     recorder.advance(leader, 5).await.expect("the live stream continues on its owner");
     println!("at the owner, no new part for {:?}", recorder.stall(leader, since, Instant::now()));
 
-    let (in_flight, _) = recorder.ledger.lock().newest(next, "video");
     // The old encoder stays connected; a second one publishes to the majority side.
     publisher.move_to(next).await.expect("publishing starts");
     for node in (0..3).filter(|node| *node != leader) {
@@ -88,13 +88,19 @@ async fn short_partition() {
     assert_eq!(trio.owner(STREAM).await.expect("an owner"), next);
     recorder.verify(0..3).await;
     println!("{:?}", recorder.ledger.lock().totals());
-    let withdrawn = trio.members[leader].logged(WITHDRAWN);
-    assert!(!withdrawn.is_empty(), "segment {in_flight} has two versions");
     // The one exception: the isolated owner served more of the segment in progress than the
-    // majority received, and learned where it ends only after the partition healed.
-    let in_flight = in_flight.to_string();
+    // majority received, and learned where it ends only after the partition healed. Its number
+    // differs between renditions if the cut fell near its end.
+    let withdrawn = trio.members[leader].logged(WITHDRAWN);
+    let renditions: BTreeSet<_> = withdrawn.iter().map(|line| line["rendition"].as_str()).collect();
+    assert!(!withdrawn.is_empty(), "the segment in progress has two versions");
+    assert_eq!(withdrawn.len(), renditions.len(), "one segment of a rendition: {withdrawn:?}");
     let mut violations = recorder.check();
-    violations.retain(|why| !why.contains(&in_flight) || why.contains("at one time"));
+    for line in &withdrawn {
+        let segment =
+            format!("{} {}", line["rendition"].as_str().expect("a name"), line["segment"]);
+        violations.retain(|why| !why.starts_with(&segment) || why.contains("at one time"));
+    }
     assert!(violations.is_empty(), "{violations:#?}");
     publisher.stop().await;
 }
