@@ -130,7 +130,7 @@ impl Encryption {
     }
 
     /// Like [`super::fragment`], encrypted. With `cenc`, the frames' initialisation vectors count up
-    /// from `first_iv`. If keys rotate, a fragment that `starts_segment` has the `pssh` boxes.
+    /// from `first_iv`. If keys rotate, a fragment that `names_key` has the `pssh` boxes.
     ///
     /// # Errors
     /// As there, or a frame does not consist of NAL units.
@@ -139,7 +139,7 @@ impl Encryption {
         sequence_number: u32,
         frames: &[Frame],
         config: &TrackConfig,
-        (first_iv, starts_segment): (u64, bool),
+        (first_iv, names_key): (u64, bool),
     ) -> Result<Fragment, Fmp4Error> {
         let mut run = fragment::run(frames, config)?;
         let mut data = run.payloads.concat();
@@ -150,7 +150,7 @@ impl Encryption {
         }
         run.payloads = vec![data.into()];
         let in_traf = self.sample_boxes(&infos, config.codec.kind(), run.moof_bytes());
-        let pssh = if self.rotates && starts_segment { &self.pssh[..] } else { &[] };
+        let pssh = if self.rotates && names_key { &self.pssh[..] } else { &[] };
         run.into_fragment(sequence_number, (&in_traf, pssh))
     }
 

@@ -145,7 +145,9 @@ impl Open {
         let sequence = sequence_number(self.header.seq, self.next_part);
         let muxed = match &self.key {
             Some((key, first_iv)) => {
-                let position = (first_iv.wrapping_add(self.cut.into()), self.next_part == 0);
+                // A player may start at any independent part, and must learn the key there.
+                let names_key = self.next_part == 0 || first.keyframe;
+                let position = (first_iv.wrapping_add(self.cut.into()), names_key);
                 key.encryption.fragment(sequence, &self.pending, config, position)
             }
             None => fragment(sequence, &self.pending, config),

@@ -4,6 +4,7 @@ pub(crate) mod rig;
 
 use std::collections::BTreeMap;
 
+use headwater_media::fmp4::cenc::{self, Encryption, Scheme};
 use headwater_media::fmp4::read::{read_fragments, read_init};
 use headwater_media::{DiscontinuitySeq, WallTime};
 use rig::{Cadence, Rig};
@@ -625,4 +626,21 @@ fn a_shortened_group_yields_the_same_segment_unless_a_later_part_was_served() {
     let (whole, more, listed) = of(18);
     assert!(whole == 18 && matches!(more, Find::Gone), "its third part has been served");
     assert!(listed.contains("#EXT-X-GAP\n"), "{listed}");
+}
+
+#[test]
+fn every_independent_part_names_a_key_that_rotates() {
+    let id = [7; 16];
+    let pssh = cenc::pssh(&[1; 16], Some(&id), &[]);
+    for rotates in [true, false] {
+        let mut rig = Rig::audio();
+        let (key, iv) = ([2; 16], [3; 16]);
+        rig.encrypt(Encryption { scheme: Scheme::Cenc, id, key, iv, rotates, pssh: pssh.clone() });
+        rig.group_of_seconds(1);
+        let names_key = |part: &super::parts::Part| {
+            part.data.to_bytes().windows(pssh.len()).any(|bytes| bytes == pssh)
+        };
+        let named: Vec<_> = rig.end_group().segments[0].parts.iter().map(names_key).collect();
+        assert_eq!(named, [rotates; 5]);
+    }
 }

@@ -8,6 +8,7 @@ use headwater_media::codec::aac::AacConfig;
 use headwater_media::codec::opus::OpusConfig;
 use headwater_media::codec::vp8::Vp8Config;
 use headwater_media::codec::vp9::Vp9Config;
+use headwater_media::fmp4::cenc::Encryption;
 use headwater_media::handover::frames_in_parts;
 use headwater_media::limits::BusLimits;
 use headwater_media::{
@@ -17,6 +18,7 @@ use headwater_media::{
 };
 
 use crate::packager::parts::Cutter;
+use crate::packager::protection::Key;
 use crate::packager::snapshot::Snapshot;
 use crate::packager::window::{Window, WindowOptions};
 
@@ -194,6 +196,11 @@ impl Rig {
             cutter: Cutter::default(),
             window: Window::new(self.options),
         }
+    }
+
+    /// Encrypts the next group.
+    pub(crate) fn encrypt(&mut self, encryption: Encryption) {
+        self.reader.cutter.encrypt(Key { encryption, signals: Vec::new() }.into(), 0);
     }
 
     pub(crate) fn begin(&mut self) {
