@@ -52,7 +52,9 @@ test('the player works by keyboard', async () => {
 });
 
 test('only the configured sites may embed the player', async () => {
-  const html = `<iframe src="${fixture.node.url}/embed/demo" allow="autoplay; fullscreen"></iframe>`;
+  // The player shows no latency below 10 ms, which loopback reaches without a target.
+  const address = `${fixture.node.url}/embed/demo?target-latency=300ms`;
+  const html = `<iframe src="${address}" allow="autoplay; fullscreen"></iframe>`;
   const page = await open(fixture.browser, 'screens-iframe', `${allowed.url}/site?${new URLSearchParams({ html })}`);
   await page.frameLocator('iframe').getByText('Live ·').waitFor();
   await page.context().close();
