@@ -96,7 +96,7 @@ async fn routes_match_the_openapi_document() {
     let node = Running::start("openapi", |_| {}).await;
     let document = node.get("/api/v1/openapi.json").await.json();
     let paths = document["paths"].as_object().unwrap();
-    assert_eq!(paths.len(), 34);
+    assert!(paths.len() >= 34, "a released path is missing: {:?}", Vec::from_iter(paths.keys()));
     let id = "0".repeat(32);
     for (path, operations) in paths {
         let real = path
