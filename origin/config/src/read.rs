@@ -357,6 +357,13 @@ impl Reader {
     }
 
     fn unknown_section(&mut self, origin: Origin, name: &str) {
+        if matches!(origin, Origin::Variable(_)) && self.list_names().contains(&name) {
+            let variable = name.replace('.', "__").to_uppercase();
+            let message = format!(
+                "this is a list, set all of it: HEADWATER_{variable}='[{{key=\"value\"}}]'"
+            );
+            return self.error(origin, name, message);
+        }
         let message =
             unknown("section", name, &[&self.section_names()[..], &self.list_names()].concat());
         self.error(origin, name, message);

@@ -125,3 +125,13 @@ fn nested_variables_and_lists_are_read_and_unknown_ones_reported() {
     assert_eq!(keys, ["auth.open", "http.listn", "cluster.join_token", "httb"]);
     assert_eq!(reading.warnings.len(), 1);
 }
+
+#[test]
+fn a_variable_for_one_key_of_a_list_is_told_how_to_set_the_list() {
+    for list in ["HEADWATER_ADS", "HEADWATER_AUTH__USERS"] {
+        let mut reading = Reading::default();
+        reading.variables([(format!("{list}__NAME"), "x".to_owned())]);
+        let [error] = &reading.errors[..] else { panic!("{:?}", reading.errors) };
+        assert!(error.message.contains(&format!("set all of it: {list}='[")), "{error:?}");
+    }
+}
