@@ -15,7 +15,7 @@ const JSON: &str = "application/json";
 const ABOUT: &str = "The current state of a node and its cluster. Errors are \
     application/problem+json (RFC 9457). The node's own machine needs no credentials. Other clients \
     need a token or user with the right `api` to read (unless [auth] open = true), and `admin` to \
-    change anything.";
+    change anything. To moderate a room, `moderate` suffices.";
 const STREAM: &str = "A stream's name: 1 to 8 segments joined by slashes";
 /// Of access control, and of the node's limits.
 const ALL_FAIL: [u16; 4] = [401, 403, 429, 503];
