@@ -360,7 +360,7 @@ impl Reader {
         if matches!(origin, Origin::Variable(_)) && self.list_names().contains(&name) {
             let variable = name.replace('.', "__").to_uppercase();
             let message = format!(
-                "this is a list, set all of it: HEADWATER_{variable}='[{{key=\"value\"}}]'"
+                "this is a list, set all of it: {VARIABLE_PREFIX}{variable}='[{{key=\"value\"}}]'"
             );
             return self.error(origin, name, message);
         }
