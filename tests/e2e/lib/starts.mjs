@@ -74,14 +74,24 @@ export function formatStart(player, source, start, sourceFps, expectedFps = sour
   );
 }
 
-/** Starts `player` once on a fresh page, at a random moment of a segment. `withControl`, a file plays beside it. */
+/**
+ * Starts `player` once on a fresh page, at a random moment of a segment. `withControl`, a file plays meanwhile, in a
+ * page of its own: Chromium refreshes a page with two videos at only 30 Hz, and then keeps dropping frames of a video
+ * whose phase to the refresh is unlucky.
+ */
 export async function startOnce(browser, players, player, url, { withControl }) {
   const page = await openPlayer(browser, players, player);
+  let controlPage;
   try {
+    controlPage = withControl ? await openPlayer(browser, players, 'native') : null;
+    await controlPage?.evaluate(() => window.playControl());
     await sleep(Math.random() * SEGMENT_MS);
-    const options = { observeMs: OBSERVED_MS, timeoutMs: TIMEOUT_MS, withControl };
-    return summary(await page.evaluate((given) => window.watch(...given), [player, url, options]));
+    const options = { observeMs: OBSERVED_MS, timeoutMs: TIMEOUT_MS };
+    const seen = await page.evaluate((given) => window.watch(...given), [player, url, options]);
+    const controlFrames = await controlPage?.evaluate(() => window.controlFrames);
+    const control = controlFrames?.map(([at, count]) => [at - seen.timeOrigin, count]).filter(([at]) => at <= seen.now);
+    return summary({ ...seen, control });
   } finally {
-    await page.context().close();
+    await Promise.all([page.context().close(), controlPage?.context().close()]);
   }
 }

@@ -130,24 +130,21 @@ function counts() {
   };
 }
 
-/** Plays a local file beside the player. Resolves to its frames, which show what this machine can present just now. */
+/** Plays a file, whose frames show what this machine can present just now. They are noted by the wall clock. */
 async function playControl() {
-  const video = Object.assign(document.createElement('video'), { muted: true, width: 160 });
+  const video = Object.assign(document.querySelector('video'), { width: 160, height: 90 });
   video.src = URL.createObjectURL(await (await fetch('/control.mp4')).blob());
-  document.body.append(video);
-  const frames = [];
+  window.controlFrames = [];
   const note = (_, { presentationTime, presentedFrames }) => {
-    frames.push([presentationTime, presentedFrames]);
+    window.controlFrames.push([performance.timeOrigin + presentationTime, presentedFrames]);
     video.requestVideoFrameCallback(note);
   };
   video.requestVideoFrameCallback(note);
   await video.play();
-  return frames;
 }
 
 /** Plays until `observeMs` after the first frame, for which it waits at most `timeoutMs`. */
-async function watch(name, url, { observeMs, timeoutMs, withControl }) {
-  const control = withControl ? await playControl() : null;
+async function watch(name, url, { observeMs, timeoutMs }) {
   await play(name, url);
   const { frames, began } = window.seen;
   const pause = () =>
@@ -156,9 +153,9 @@ async function watch(name, url, { observeMs, timeoutMs, withControl }) {
     });
   while (!frames.length && performance.now() < began + timeoutMs) await pause();
   while (frames.length && performance.now() < frames[0][0] + observeMs) await pause();
-  return { ...report(), control };
+  return { ...report(), timeOrigin: performance.timeOrigin };
 }
 
 const name = new URLSearchParams(window.location.search).get('player');
 if (LIBRARIES[name]) await load(LIBRARIES[name]);
-Object.assign(window, { play, counts, report, watch, ready: true });
+Object.assign(window, { play, counts, report, watch, playControl, ready: true });

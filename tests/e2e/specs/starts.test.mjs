@@ -2,7 +2,7 @@
 //
 // `tests/run long starts` is the full series: 20 starts of each player with each source, on an idle machine and with
 // two busy loops beside the browser. Otherwise there are only a few starts, and the full frame rate is that of a
-// file that plays in the same page.
+// file that plays meanwhile.
 import assert from 'node:assert/strict';
 import os from 'node:os';
 import { after, before, test } from 'node:test';
