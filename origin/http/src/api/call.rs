@@ -170,7 +170,17 @@ impl<B: DeserializeOwned> Call<B> {
         }
         let body = std::mem::take(&mut *self.body.lock());
         let text = body::text(body, self.body_timeout).await?;
-        serde_json::from_str(&text)
-            .map_err(|error| errors::invalid(format!("invalid JSON body: {error}")))
+        parse(&text).map_err(|why| errors::invalid(format!("invalid JSON body: {why}")))
     }
+}
+
+/// An error names the member at fault.
+fn parse<B: DeserializeOwned>(text: &str) -> Result<B, String> {
+    let mut json = serde_json::Deserializer::from_str(text);
+    let body = serde_path_to_error::deserialize(&mut json).map_err(|error| {
+        let is_object = text.trim_start().starts_with('{');
+        if is_object { error.to_string() } else { "expected an object, at least {}".to_owned() }
+    })?;
+    json.end().map_err(|error| error.to_string())?;
+    Ok(body)
 }
