@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use headwater_context::values::{Length, Time, is_web_url};
 use headwater_http::Problem;
-use headwater_http::api::{Api, Call, Created, Json, NoContent};
+use headwater_http::api::{Api, Call, Created, Json, NoContent, Parameter};
 use headwater_http::errors::{self, invalid};
 use headwater_media::ad_break::Ad;
 use headwater_media::{AdBreak, StreamName, WallTime};
@@ -22,6 +22,7 @@ const AHEAD_MAX_MICROS: i64 = 86_400_000_000;
 const DURATION_MAX: Duration = Duration::from_secs(3_600);
 /// How long a player's request waits for a change. Proxies commonly allow a minute.
 const WAIT: Duration = Duration::from_secs(25);
+const ID: Parameter<String> = Parameter::new("id", "The break's `id`, as in the list of breaks");
 
 pub(crate) fn add(ads: Arc<AdService>, api: &mut Api) {
     const BREAKS: &str = "/api/v1/streams/{stream}/-/interstitials";
@@ -36,7 +37,7 @@ pub(crate) fn add(ads: Arc<AdService>, api: &mut Api) {
     let summary = "Adds an ad break; without `url` or `mp4`, the stream's ad server fills it";
     api.add((Method::POST, BREAKS), "addAdBreak", summary, insert).fails(&[404, 409]);
     let summary = "Ends a break now, or withdraws one that has not begun";
-    api.add((Method::DELETE, BREAK), "endAdBreak", summary, end).fails(&[404, 409]);
+    api.add((Method::DELETE, BREAK), "endAdBreak", summary, end).parameter(&ID).fails(&[404, 409]);
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -47,6 +48,7 @@ struct BreakBody {
     url: Option<String>,
     /// The ad's MP4 file, which the player library prefers.
     mp4: Option<String>,
+    /// A time with a unit such as "30s", or milliseconds from 100. Above zero, and an hour at most.
     duration: Length,
     /// RFC 3339, or milliseconds since 1970. By default in 3 s.
     start: Option<Time>,
@@ -54,9 +56,10 @@ struct BreakBody {
 
 impl BreakBody {
     fn span(&self, now: WallTime) -> Result<(WallTime, Duration), Problem> {
-        let length = Duration::from_millis(self.duration.milliseconds("duration")?);
-        if length.is_zero() || length > DURATION_MAX {
-            return Err(invalid("`duration` must be above zero, and an hour at most"));
+        let length = self.duration.at_most("duration", (DURATION_MAX, "an hour"))?;
+        let length = Duration::from_millis(length.as_millis() as u64);
+        if length.is_zero() {
+            return Err(invalid("`duration` must be above zero"));
         }
         let start = match &self.start {
             Some(start) => WallTime(start.milliseconds("start")? as i64 * 1_000),

@@ -46,7 +46,9 @@ async fn a_wrong_break_is_refused_with_its_member() {
     let _live = node.publish("a/b").await;
     for (body, member) in [
         (r#"{"duration":30}"#, "duration"),
+        (r#"{"duration":"0s"}"#, "duration"),
         (r#"{"duration":"2h"}"#, "duration"),
+        (r#"{"duration":"25h"}"#, "an hour at most"),
         (r#"{"duration":"9s","start":"2001-01-01T00:00:00Z"}"#, "start"),
         (r#"{"duration":"9s","mp4":"javascript:alert(1)"}"#, "mp4"),
         (r#"{"duration":"9s","begin":1}"#, "begin"),

@@ -23,7 +23,7 @@ const URL_BYTES_MAX: usize = 4_000;
 #[schemars(extend("type" = ["integer", "string"]))]
 pub struct Time(Value);
 
-/// Milliseconds, or a time with a unit such as "10s".
+/// A time with a unit such as "10s", or milliseconds: 0, or 100 and more. A day at most.
 #[derive(Deserialize, JsonSchema)]
 #[schemars(extend("type" = ["integer", "string"]))]
 pub struct Length(Value);
@@ -53,14 +53,18 @@ impl Time {
 impl Length {
     /// A refusal names the member as `what`.
     pub fn milliseconds(&self, what: &str) -> Result<u64, Problem> {
+        self.at_most(what, (DURATION_MAX, "a day")).map(|length| length.as_millis() as u64)
+    }
+
+    /// With a limit of the caller's, and its name.
+    pub fn at_most(&self, what: &str, (max, named): (Duration, &str)) -> Result<Duration, Problem> {
         let with_unit = self.0.as_str().and_then(|text| Duration::read(Input::Text(text)));
         let length =
             with_unit.or_else(|| integer(&self.0, DURATION_MIN_MS).map(Duration::from_millis));
-        let allowed = length.filter(|length| *length <= DURATION_MAX);
-        allowed.map(|length| length.as_millis() as u64).ok_or_else(|| {
+        length.filter(|length| *length <= max).ok_or_else(|| {
             errors::invalid(format!(
                 "`{what}` must be a time such as \"10s\", or milliseconds from {DURATION_MIN_MS}, \
-                 of a day at most"
+                 of {named} at most"
             ))
         })
     }

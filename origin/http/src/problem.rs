@@ -24,7 +24,7 @@ pub struct Problem {
 #[derive(Clone, Debug, Serialize, JsonSchema)]
 #[schemars(rename = "Problem")]
 pub(crate) struct Members {
-    /// A stable name such as `stream-not-found`.
+    /// A stable name such as `stream-not-found`. The manual lists them, in `docs/operate.md`.
     #[serde(rename = "type")]
     slug: &'static str,
     title: &'static str,

@@ -169,6 +169,8 @@ async fn refused_cluster_requests_get_a_problem_type() {
         let actual = (response.status, response.json()["type"].clone());
         assert_eq!(actual, (status, slug.into()), "{method} {path} {headers:?} {body}");
     }
+    let too_long = node.send(request("POST", tokens, &[JSON], r#"{"expires": "90d"}"#)).await;
+    assert_eq!(too_long.json()["detail"], "expires: a join token lasts 30 days at most");
     node.stop().await.unwrap();
 }
 

@@ -15,7 +15,8 @@ const JSON: &str = "application/json";
 const ABOUT: &str = "The current state of a node and its cluster. Errors are \
     application/problem+json (RFC 9457). The node's own machine needs no credentials. Other clients \
     need a token or user with the right `api` to read (unless [auth] open = true), and `admin` to \
-    change anything. To moderate a room, `moderate` suffices.";
+    change anything. To moderate a room, `moderate` suffices. Unknown members of a body are \
+    refused, and unknown parameters of a query are ignored.";
 const STREAM: &str = "A stream's name: 1 to 8 segments joined by slashes";
 /// Of access control, and of the node's limits.
 const ALL_FAIL: [u16; 4] = [401, 403, 429, 503];
@@ -46,6 +47,7 @@ pub(super) fn of(operations: &[Arc<Operation>]) -> Value {
     let mut paths = json!({ PATH: { "get": {
         "operationId": "getOpenApi",
         "summary": "This document",
+        "tags": ["node"],
         "security": [],
         "responses": { "200": content("OpenAPI 3.1", JSON, json!({ "type": "object" })) },
     }}});
@@ -57,6 +59,7 @@ pub(super) fn of(operations: &[Arc<Operation>]) -> Value {
     json!({
         "openapi": "3.1.0",
         "info": { "title": "Headwater", "version": "1", "description": ABOUT },
+        "servers": [{ "url": "/" }],
         "security": [{}, { "token": [] }, { "user": [] }],
         "paths": paths,
         "components": {
@@ -74,15 +77,36 @@ fn content(description: &str, media_type: &str, schema: Value) -> Value {
     json!({ "description": description, "content": { media_type: { "schema": schema } } })
 }
 
+fn failure(status: u16) -> Value {
+    let description = match status {
+        400 => "The path, the query or the body is wrong",
+        401 => "Credentials are missing or invalid",
+        403 => "The caller lacks the right",
+        404 => "It does not exist",
+        408 => "The body came too slowly",
+        409 => "The present state does not allow it",
+        413 => "The body is too large",
+        415 => "The body is not application/json",
+        429 => "The caller has reached a limit",
+        503 => "It cannot be done now; with Retry-After, try again",
+        _ => "It is refused",
+    };
+    json!({ "$ref": "#/components/responses/Problem", "description": description })
+}
+
+/// The path's first segment below the API's root, by which generators group operations.
+fn tag(path: &str) -> Option<&str> {
+    path.trim_start_matches("/api/v1").split('/').nth(1)
+}
+
 fn describe(operation: &Operation, generators: &mut Generators) -> Value {
     let parameters = parameters(operation, &mut generators.requests);
     let body = (operation.input)(&mut generators.requests);
     let mut failures = [&ALL_FAIL, operation.failures].concat();
     failures.extend((!parameters.is_empty()).then_some(400));
     failures.extend(body.iter().flat_map(|_| BODIES_FAIL));
-    let problem = json!({ "$ref": "#/components/responses/Problem" });
     let mut responses: BTreeMap<_, _> =
-        failures.into_iter().map(|status| (status, problem.clone())).collect();
+        failures.into_iter().map(|status| (status, failure(status))).collect();
     for answer in (operation.output)(&mut generators.answers) {
         responses.extend([match answer {
             Answer::Json(status, schema) => (status.as_u16(), content("Done", JSON, schema.into())),
@@ -96,6 +120,7 @@ fn describe(operation: &Operation, generators: &mut Generators) -> Value {
     let mut described = json!({
         "operationId": operation.id,
         "summary": operation.summary,
+        "tags": [tag(operation.path)],
         "parameters": parameters,
         "responses": responses,
     });

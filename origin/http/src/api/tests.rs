@@ -99,6 +99,23 @@ async fn a_wrong_path_method_query_or_body_is_explained() {
 }
 
 #[tokio::test]
+async fn a_wrong_body_is_told_the_member_at_fault_and_no_name_of_a_rust_type() {
+    for (body, expected) in [
+        (r#"{"start":"5"}"#, "start: invalid type"),
+        ("5", "expected an object"),
+        ("", "expected an object"),
+        ("{} {}", "trailing characters"),
+    ] {
+        let (status, _, problem) = send(OWN, "PUT", "/rooms/a/-/lots/1", body).await;
+        let detail = problem["detail"].as_str().unwrap();
+        assert!(
+            status == 400 && detail.contains(expected) && !detail.contains("Terms"),
+            "{detail}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn the_document_follows_the_types_of_the_handlers() {
     let (_, _, document) = send("203.0.113.7:1", "GET", document::PATH, "").await;
     let put = &document["paths"]["/rooms/{stream}/-/lots/{lot}"]["put"];
@@ -117,6 +134,8 @@ async fn the_document_follows_the_types_of_the_handlers() {
         document["components"]["schemas"]["Lot"]["required"],
         json!(["room", "lot", "start"])
     );
+    assert_eq!(put["tags"], json!(["rooms"]));
+    assert!(put["responses"]["415"]["description"].as_str().unwrap().contains("application/json"));
     let get = &document["paths"]["/rooms/{stream}"]["get"];
     assert_eq!(get["parameters"][1]["in"], "query");
     assert!(get["responses"]["200"].is_object() && get["responses"]["204"].is_object());

@@ -20,7 +20,7 @@ pub(super) struct LotBody {
     /// The least first bid, in minor units. By default 0.
     #[schemars(with = "Option<u64>")]
     start: Option<Value>,
-    /// By default 1.
+    /// The least step from one bid to the next. By default 1, and 0 counts as 1.
     #[schemars(with = "Option<u64>")]
     increment: Option<Value>,
     extend_by: Option<Length>,

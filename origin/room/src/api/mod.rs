@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use headwater_access::{Action, Grant};
 use headwater_http::Problem;
-use headwater_http::api::{Api, Call, Operation};
+use headwater_http::api::{Api, Call, Operation, Parameter};
 use headwater_media::StreamName;
 use http::Method;
 
@@ -28,6 +28,12 @@ const BAN: &str = "/api/v1/rooms/{stream}/-/bans/{subject}";
 const SLOW_MODE: &str = "/api/v1/rooms/{stream}/-/slow-mode";
 /// The statuses with which a room refuses a change.
 const REFUSALS: &[u16] = &[404, 409, 413];
+const LOT_NAME: Parameter<String> = Parameter::new("lot", "A name of your choice, such as `7`");
+const POLL_NAME: Parameter<String> = Parameter::new("poll", "A name of your choice");
+const CURSOR: Parameter<String> =
+    Parameter::new("cursor", "The `cursor` that listeners got with it");
+const SUBJECT: Parameter<String> =
+    Parameter::new("subject", "The `subject` of the person's messages");
 
 pub(crate) fn add(rooms: Arc<RoomService>, api: &mut Api) {
     use changes::*;
@@ -59,10 +65,17 @@ pub(crate) fn add(rooms: Arc<RoomService>, api: &mut Api) {
         .parameter(&FORCE)
         .fails(REFUSALS);
     api.add((Method::PUT, LOT), "putLot", "Creates a lot, or changes its terms", put_lot)
+        .parameter(&LOT_NAME)
         .fails(REFUSALS);
-    api.add((Method::POST, LOT_END), "closeLot", "Closes a lot now", close_lot).fails(REFUSALS);
-    api.add((Method::PUT, POLL), "putPoll", "Opens a poll", put_poll).fails(REFUSALS);
-    api.add((Method::POST, POLL_END), "closePoll", "Closes a poll", close_poll).fails(REFUSALS);
+    api.add((Method::POST, LOT_END), "closeLot", "Closes a lot now", close_lot)
+        .parameter(&LOT_NAME)
+        .fails(REFUSALS);
+    api.add((Method::PUT, POLL), "putPoll", "Opens a poll", put_poll)
+        .parameter(&POLL_NAME)
+        .fails(REFUSALS);
+    api.add((Method::POST, POLL_END), "closePoll", "Closes a poll", close_poll)
+        .parameter(&POLL_NAME)
+        .fails(REFUSALS);
     api.add(
         (Method::PUT, PRODUCT),
         "showProduct",
@@ -73,17 +86,21 @@ pub(crate) fn add(rooms: Arc<RoomService>, api: &mut Api) {
     api.add((Method::DELETE, PRODUCT), "hideProduct", "Shows no product", hide_product)
         .fails(REFUSALS);
 
-    let summary = "Deletes a chat message or a question";
-    for_moderators(api.add((Method::DELETE, MESSAGE), "deleteMessage", summary, delete_message));
-    for_moderators(api.add((Method::PUT, BAN), "banSubject", "Bans a subject", ban));
-    for_moderators(api.add((Method::DELETE, BAN), "liftBan", "Lifts a ban", ban));
-    let summary = "Sets the least time between a subject's chat messages";
+    let summary = "Deletes a chat message or a question. Needs `moderate` or `admin`";
+    for_moderators(api.add((Method::DELETE, MESSAGE), "deleteMessage", summary, delete_message))
+        .parameter(&CURSOR);
+    let summary = "Bans a subject. Needs `moderate` or `admin`";
+    for_moderators(api.add((Method::PUT, BAN), "banSubject", summary, ban)).parameter(&SUBJECT);
+    let summary = "Lifts a ban. Needs `moderate` or `admin`";
+    for_moderators(api.add((Method::DELETE, BAN), "liftBan", summary, ban)).parameter(&SUBJECT);
+    let summary =
+        "Sets the least time between a subject's chat messages. Needs `moderate` or `admin`";
     for_moderators(api.add((Method::PUT, SLOW_MODE), "setSlowMode", summary, set_slow_mode));
 }
 
 /// Moderators work from the customer's pages, with a token for the room.
-fn for_moderators(operation: &mut Operation) {
-    operation.checks_access_itself().any_origin().preflight().fails(REFUSALS);
+fn for_moderators(operation: &mut Operation) -> &mut Operation {
+    operation.checks_access_itself().any_origin().preflight().fails(REFUSALS)
 }
 
 /// How much of a room a caller may read.

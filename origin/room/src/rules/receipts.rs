@@ -16,7 +16,7 @@ const RECEIPTS_MAX: usize = 65_536;
 pub enum Refusal {
     #[error("the lowest bid is now {minimum}")]
     TooLow { minimum: u64 },
-    #[error("it is closed")]
+    #[error("this lot or poll is closed, and stays closed")]
     Closed,
     #[error("it has not opened, or does not exist")]
     NotOpen,

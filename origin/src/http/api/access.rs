@@ -13,6 +13,8 @@ use http::{Method, StatusCode};
 use crate::access::revocations::{self, RevokeError};
 use crate::http::Site;
 
+const JTI: Parameter<String> =
+    Parameter::new("jti", "The token's `jti` claim, not the token itself");
 const EXPIRES: Parameter<u64> =
     Parameter::new("expires", "The token's exp. Without it, the revocation is kept forever")
         .expecting("the token's exp, in Unix seconds");
@@ -22,6 +24,7 @@ const CLOCK_MARGIN: u64 = 3_600;
 pub(super) fn add(api: &mut Scope<'_, Site>) {
     let summary = "Revokes the tokens with this id in the whole cluster, and ends their sessions";
     api.add((Method::DELETE, "/api/v1/tokens/{jti}"), "revokeToken", summary, revoke)
+        .parameter(&JTI)
         .parameter(&EXPIRES)
         .fails(&[409]);
 }

@@ -12,6 +12,7 @@ use headwater_access::{Action, Secret};
 use headwater_cluster::cluster::TokenError;
 use headwater_cluster::command::{NodeState, Role};
 use headwater_cluster::id::NodeId;
+use headwater_cluster::state::JOIN_TOKEN_LIFE_MS_MAX;
 use headwater_cluster::view::View;
 use headwater_config::{ClusterSection, Input, NodeRole, Value};
 use headwater_context::problems::{
@@ -236,6 +237,9 @@ fn token_request(request: TokenRequest) -> Result<(Role, Duration, Option<String
     });
     let lifetime =
         lifetime.ok_or_else(|| invalid(format!("expires: expected {}", Duration::allowed())))?;
+    if lifetime > Duration::from_millis(JOIN_TOKEN_LIFE_MS_MAX) {
+        return Err(invalid("expires: a join token lasts 30 days at most"));
+    }
     Ok((role.into(), lifetime, request.replaces))
 }
 

@@ -13,6 +13,7 @@ use crate::http::Site;
 
 const STREAM: Parameter<String> = Parameter::new("stream", "Only the sessions of this stream");
 const LIMIT: Parameter<usize> = Parameter::new("limit", "The most to return; by default 1,000");
+const SESSION: Parameter<String> = Parameter::new("session", "The session's whole `id`");
 const LIMIT_DEFAULT: usize = 1_000;
 
 pub(super) fn add(api: &mut Scope<'_, Site>) {
@@ -21,6 +22,7 @@ pub(super) fn add(api: &mut Scope<'_, Site>) {
         .parameter(&STREAM)
         .parameter(&LIMIT);
     api.add((Method::DELETE, "/api/v1/sessions/{session}"), "endSession", "Ends a session", kick)
+        .parameter(&SESSION)
         .fails(&[404]);
 }
 
