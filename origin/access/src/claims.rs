@@ -102,6 +102,16 @@ struct LiveKitGrant {
     can_subscribe: Option<bool>,
 }
 
+/// What gives a token the right to `action`, as worded in messages.
+fn claim_for(action: Action) -> &'static str {
+    match action {
+        Action::Publish => "a `publish` claim that matches the stream",
+        Action::Play => "a `play` claim that matches the stream",
+        Action::Look => "the claim `api`",
+        Action::Admin => "the claim `admin`",
+    }
+}
+
 impl Claims {
     /// The grant for `request`, given that `token` is authentic. `now` is in Unix seconds.
     pub(crate) fn grant(
@@ -113,7 +123,8 @@ impl Claims {
     ) -> Result<Grant, Refusal> {
         let expires = self.validate(settings, now)?;
         if !self.allows(request) {
-            let why = format!("the token does not allow to {}", request.wanted());
+            let (wanted, claim) = (request.wanted(), claim_for(request.action));
+            let why = format!("the token does not allow to {wanted}: it needs {claim}");
             return Err(Reason::NoRight.because(why));
         }
         let may_operate = signer == Signer::OwnKey || self.names_this_service(settings);

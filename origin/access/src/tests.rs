@@ -131,6 +131,20 @@ async fn a_bad_token_is_refused_with_its_cause() {
 }
 
 #[tokio::test]
+async fn a_token_without_the_right_is_told_which_claim_gives_it() {
+    let (access, query) = (access(|_| {}), token(json!({ "play": ["other"] })));
+    for (action, claim) in [
+        (Action::Play, "`play`"),
+        (Action::Publish, "`publish`"),
+        (Action::Look, "`api`"),
+        (Action::Admin, "`admin`"),
+    ] {
+        let refusal = access.authorize(&request(action, "cam", &query)).await.unwrap_err();
+        assert!(refusal.to_string().contains(claim), "{refusal}");
+    }
+}
+
+#[tokio::test]
 async fn tokens_of_mediamtx_and_livekit_are_understood() {
     let access = access(|_| {});
     let mediamtx =
