@@ -275,13 +275,23 @@ impl Reader {
         for (name, path) in unknown {
             match path.rsplit_once('.') {
                 Some((section, _)) => self.unknown_section(Origin::Variable(name), section),
-                None => self
-                    .notes
-                    .findings
-                    .warnings
-                    .push(format!("ignoring the unknown variable {name}")),
+                None => {
+                    let meant = self.variable_meant(&path);
+                    let hint = meant.map(|it| format!(", did you mean {it}?")).unwrap_or_default();
+                    let warning = format!("ignoring the unknown variable {name}{hint}");
+                    self.notes.findings.warnings.push(warning);
+                }
             }
         }
+    }
+
+    /// The variable that differs from `path` only in its double underscores.
+    fn variable_meant(&self, path: &str) -> Option<String> {
+        let sections = self.tree.sections().into_iter();
+        let keys = sections
+            .flat_map(|part| part.keys().into_iter().map(|key| full_key(part.name(), key.name)));
+        let mut known = keys.chain(self.list_names().into_iter().map(str::to_owned));
+        known.find(|key| key.replace('.', "_") == path).map(|key| variable_of(&key))
     }
 
     fn is_section(&self, name: &str) -> bool {
@@ -358,10 +368,9 @@ impl Reader {
 
     fn unknown_section(&mut self, origin: Origin, name: &str) {
         if matches!(origin, Origin::Variable(_)) && self.list_names().contains(&name) {
-            let variable = name.replace('.', "__").to_uppercase();
-            let message = format!(
-                "this is a list, set all of it: {VARIABLE_PREFIX}{variable}='[{{key=\"value\"}}]'"
-            );
+            let variable = variable_of(name);
+            let message =
+                format!("this is a list, set all of it: {variable}='[{{key=\"value\"}}]'");
             return self.error(origin, name, message);
         }
         let message =
@@ -409,6 +418,10 @@ impl Notes {
 /// A key with its section, such as `http.listen`.
 pub(crate) fn full_key(section: &str, key: &str) -> String {
     if section.is_empty() { key.to_owned() } else { format!("{section}.{key}") }
+}
+
+fn variable_of(key: &str) -> String {
+    format!("{VARIABLE_PREFIX}{}", key.replace('.', "__").to_uppercase())
 }
 
 /// The message for an unknown key or section, with a suggestion.

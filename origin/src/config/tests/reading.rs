@@ -135,3 +135,13 @@ fn a_variable_for_one_key_of_a_list_is_told_how_to_set_the_list() {
         assert!(error.message.contains(&format!("set all of it: {list}='[")), "{error:?}");
     }
 }
+
+#[test]
+fn a_variable_with_one_underscore_after_its_section_is_told_the_right_name() {
+    for right in ["HEADWATER_WEBRTC__PUBLIC_ADDRESSES", "HEADWATER_AUTH__USERS"] {
+        let mut reading = Reading::default();
+        reading.variables([(right.replace("__", "_"), "x".to_owned())]);
+        let [warning] = &reading.warnings[..] else { panic!("{:?}", reading.warnings) };
+        assert!(warning.ends_with(&format!("did you mean {right}?")), "{warning}");
+    }
+}
