@@ -1,12 +1,13 @@
 //! Follows a stream's renditions, and spools each segment once it is complete.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::select_all;
-use headwater_hls::packager::snapshot::{Segment as Packaged, SegmentState};
+use headwater_hls::packager::snapshot::{Segment as Packaged, SegmentState, Snapshot};
 use headwater_hls::packager::{Rope, StreamRenditions, Version};
 use headwater_media::fmp4::Samples;
-use headwater_media::{BroadcastState, MediaTime, WallTime};
+use headwater_media::{BroadcastState, GroupSeq, MediaTime, WallTime};
 use tokio::sync::watch;
 
 use crate::index::{Format, Segment, TrackKind};
@@ -24,6 +25,36 @@ pub struct Span {
     pub until: Option<WallTime>,
 }
 
+/// Selects a span's segments from each track in turn, video first. Audio segments begin a little
+/// apart from their video, so by its own dates a span could end with video that lacks its audio.
+struct Selector {
+    span: Span,
+    /// The numbers selected so far.
+    selected: Vec<GroupSeq>,
+}
+
+impl Selector {
+    fn new(span: Span) -> Self {
+        Self { span, selected: Vec::new() }
+    }
+
+    fn select<'a>(&mut self, segments: &'a [Arc<Packaged>]) -> Vec<&'a Packaged> {
+        let is_wanted = |it: &&Packaged| {
+            let has_begun = it.wall.plus_micros(it.micros()) > self.span.from;
+            self.selected.contains(&it.seq) || has_begun && !self.is_past(it)
+        };
+        let wanted: Vec<_> = segments.iter().map(Arc::as_ref).filter(is_wanted).collect();
+        self.selected.extend(wanted.iter().map(|it| it.seq));
+        wanted
+    }
+
+    /// Whether `segment` comes after the span's last.
+    fn is_past(&self, segment: &Packaged) -> bool {
+        self.span.until.is_some_and(|until| segment.wall >= until)
+            && !self.selected.contains(&segment.seq)
+    }
+}
+
 /// Records until the span or the broadcast ends.
 pub async fn record(
     stream: &StreamRenditions,
@@ -32,26 +63,23 @@ pub async fn record(
 ) {
     let mut last = [None; 2];
     loop {
-        let Span { from, until } = *span.borrow_and_update();
+        let mut selector = Selector::new(*span.borrow_and_update());
         let (mut changes, mut is_done) = (vec![stream.changes()], true);
         let has_ended = stream.broadcast().state() == BroadcastState::Ended;
         for (track, last) in TrackKind::ALL.into_iter().zip(&mut last) {
             let Some(rendition) = stream.get(track.as_str()) else { continue };
             changes.push(rendition.changes());
             let version = rendition.version();
-            let segments = &version.snapshot().segments;
-            let is_early = |it: &Packaged| until.is_none_or(|until| it.wall < until);
-            for segment in
-                segments.iter().filter(|it| is_early(it) && it.wall.plus_micros(it.micros()) > from)
-            {
+            let Snapshot { segments, ended, .. } = version.snapshot();
+            for segment in selector.select(segments) {
                 if matches!(segment.state, SegmentState::Complete(_)) && *last < Some(segment.seq) {
                     *last = Some(segment.seq);
                     spool(writer, track, &version, segment).await;
                 }
             }
-            is_done &= version.snapshot().ended || !segments.last().is_none_or(|it| is_early(it));
+            is_done &= *ended || segments.last().is_some_and(|it| selector.is_past(it));
         }
-        let is_stopping = until.is_some() || has_ended;
+        let is_stopping = selector.span.until.is_some() || has_ended;
         if is_stopping && is_done {
             return;
         }
@@ -97,4 +125,63 @@ async fn spool(writer: &SpoolWriter, track: TrackKind, version: &Version, packag
         [&packaged.init.data].into_iter().chain(packaged.parts.iter().map(|part| &part.data)),
     );
     writer.write(format, segment, data).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use headwater_hls::packager::snapshot::Init;
+    use headwater_media::codec::opus::OpusConfig;
+    use headwater_media::{
+        ClockRate, Codec, ConfigVersion, DiscontinuitySeq, MediaDuration, PartPlan, TrackConfig,
+    };
+
+    use super::*;
+
+    const SECOND: i64 = 1_000_000;
+
+    /// Six segments of a second, the first of which begins at `offset`.
+    fn track(offset: i64) -> Vec<Arc<Packaged>> {
+        let (version, rate) = (ConfigVersion(0), ClockRate::OPUS);
+        let codec = Codec::Opus(OpusConfig { channels: 2, pre_skip: 0, input_sample_rate: 48_000 });
+        let parts = PartPlan::for_cadence(960, 1, rate, Duration::from_millis(200));
+        let config = Arc::new(TrackConfig { version, codec, rate, parts });
+        let init = Arc::new(Init { version, data: Rope::default(), config });
+        let segment = |seq: u64| Packaged {
+            seq: GroupSeq(seq),
+            discontinuity: DiscontinuitySeq(0),
+            wall: WallTime(seq as i64 * SECOND + offset),
+            expected_frames: None,
+            init: Arc::clone(&init),
+            state: SegmentState::Complete(MediaDuration::new(48_000, rate)),
+            parts: Vec::new(),
+        };
+        (0..6).map(segment).map(Arc::new).collect()
+    }
+
+    fn numbers(segments: Vec<&Packaged>) -> Vec<u64> {
+        segments.iter().map(|it| it.seq.0).collect()
+    }
+
+    #[test]
+    fn video_gets_its_audio_wherever_a_span_begins_and_ends() {
+        for offset in [-40_000, 0, 40_000] {
+            for shift in (0..SECOND).step_by(10_000) {
+                let (from, until) = (WallTime(SECOND + shift), WallTime(3 * SECOND + shift));
+                let mut selector = Selector::new(Span { from, until: Some(until) });
+                let video = numbers(selector.select(&track(0)));
+                let audio = numbers(selector.select(&track(offset)));
+                assert_eq!(video, if shift == 0 { &[1, 2][..] } else { &[1, 2, 3] });
+                assert!(video.iter().all(|seq| audio.contains(seq)), "{offset} {shift}: {audio:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_audio_of_the_last_video_is_waited_for() {
+        let until = Some(WallTime(3 * SECOND + 10_000));
+        let (mut selector, audio) =
+            (Selector::new(Span { from: WallTime(0), until }), track(40_000));
+        selector.select(&track(0));
+        assert!(!selector.is_past(&audio[3]) && selector.is_past(&audio[4]));
+    }
 }
