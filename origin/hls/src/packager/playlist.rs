@@ -237,7 +237,9 @@ fn write_extinf(out: &mut String, segment: &Segment) {
     if segment.is_gap() {
         line(out, format_args!("#EXT-X-GAP"));
     }
-    line(out, format_args!("#EXTINF:{},\n{}.m4s", Seconds(segment.micros()), segment.seq));
+    // In the query, which players ignore when they compare the playlists of two nodes.
+    let mark = if segment.is_gap() { "?gap=1" } else { "" };
+    line(out, format_args!("#EXTINF:{},\n{}.m4s{mark}", Seconds(segment.micros()), segment.seq));
 }
 
 fn line(out: &mut String, text: std::fmt::Arguments<'_>) {

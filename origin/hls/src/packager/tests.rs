@@ -407,7 +407,7 @@ fn missing_numbers_are_listed_as_gaps() {
     for (seq, gap) in [(0, false), (1, true), (2, true), (3, false)] {
         assert_eq!(matches!(snapshot.segment(seq), Find::Gone), gap, "segment {seq}");
     }
-    assert!(text.contains("#EXT-X-GAP\n#EXTINF:2.000000,\n1.m4s\n"), "{text}");
+    assert!(text.contains("#EXT-X-GAP\n#EXTINF:2.000000,\n1.m4s?gap=1\n"), "{text}");
 }
 
 #[test]
@@ -420,7 +420,7 @@ fn a_gap_lasts_the_missing_time_if_that_rounds_to_the_target_duration() {
         rig.skip_ticks(more);
         rig.group_of_seconds(2);
         let text = text(&rig.end_group());
-        let gap = format!("#EXT-X-GAP\n#EXTINF:{expected},\n1.m4s\n");
+        let gap = format!("#EXT-X-GAP\n#EXTINF:{expected},\n1.m4s?gap=1\n");
         assert!(text.contains(&gap), "{text}");
     }
 }
@@ -598,7 +598,7 @@ fn a_truncated_segment_becomes_a_gap_and_loses_its_parts() {
     assert!(part_bytes(&snapshot, 1, 0).is_none(), "other nodes may have different content");
     rig.group_of_seconds(2);
     let text = text(&rig.end_group());
-    assert!(text.contains("#EXT-X-GAP\n#EXTINF:0.200000,\n1.m4s\n"), "{text}");
+    assert!(text.contains("#EXT-X-GAP\n#EXTINF:0.200000,\n1.m4s?gap=1\n"), "{text}");
 }
 
 #[test]

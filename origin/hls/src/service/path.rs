@@ -166,6 +166,8 @@ pub(super) struct Query {
     pub(super) msn: Option<u64>,
     pub(super) part: Option<u64>,
     pub(super) skip: bool,
+    /// The address is that of a gap in a playlist.
+    pub(super) gap: bool,
 }
 
 impl Query {
@@ -180,6 +182,7 @@ impl Query {
                 "_HLS_part" => directive(&mut read.part, name, value)?,
                 // `v2` also allows skipping date ranges, which is not offered: treat it as `YES`.
                 "_HLS_skip" => read.skip = matches!(value, "YES" | "v2"),
+                "gap" => read.gap = value == "1",
                 _ => {}
             }
         }
@@ -268,10 +271,10 @@ mod tests {
     #[test]
     fn directives_are_read_and_bad_ones_refused() {
         let read = Query::parse("x=1&_HLS_msn=12&_HLS_part=3&_HLS_skip=v2&token=a%2eb%zz");
-        assert_eq!(read, Ok(Query { msn: Some(12), part: Some(3), skip: true }));
+        assert_eq!(read, Ok(Query { msn: Some(12), part: Some(3), skip: true, gap: false }));
         assert_eq!(Query::parse(""), Ok(Query::default()));
         let escaped = Query::parse("%5FHLS_msn=%31%32&_HLS%5fskip=Y%45S");
-        assert_eq!(escaped, Ok(Query { msn: Some(12), part: None, skip: true }));
+        assert_eq!(escaped, Ok(Query { msn: Some(12), part: None, skip: true, gap: false }));
         for bad in [
             "_HLS_msn",
             "_HLS_msn=",

@@ -202,6 +202,15 @@ pub(super) fn pass_holds() -> Reply {
     reply
 }
 
+/// An empty segment, for players that do not know `EXT-X-GAP`. GStreamer's `playbin` repeats a
+/// request that gets 404 until the gap has left the playlist, and may deadlock meanwhile.
+pub(super) fn gap() -> Reply {
+    let mut reply = Reply::plain(StatusCode::OK, Rope::default());
+    reply.push_header(CONTENT_TYPE, media_type(MediaKind::Video));
+    reply.push_header(CACHE_CONTROL, CACHE_NEVER);
+    reply
+}
+
 /// Sends the client to `location`, a part of the request's own URL.
 pub(super) fn redirect(location: &str) -> Reply {
     let mut reply = Reply::plain(StatusCode::FOUND, Rope::default());

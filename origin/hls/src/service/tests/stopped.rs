@@ -106,6 +106,24 @@ async fn a_returning_track_continues_its_rendition() {
 }
 
 #[tokio::test]
+async fn a_player_that_loads_a_gap_gets_an_empty_segment_that_no_cache_keeps() {
+    let server = Server::new();
+    let mut video = server.video();
+    video.group_of_seconds(2);
+    video.skip_groups(1);
+    video.group_of_seconds(2);
+    video.group_of_seconds(1);
+    server.settle().await;
+    let playlist = server.get("/hls/a/-/video/index.m3u8").await;
+    let uri = playlist.text().lines().skip_while(|line| *line != "#EXT-X-GAP").nth(2).unwrap();
+    let gap = server.get(&format!("/hls/a/-/video/{uri}")).await;
+    assert_eq!((gap.status, gap.text()), (200, ""));
+    assert_eq!(gap.header(CACHE_CONTROL), "no-store");
+    let (segment, _) = uri.split_once('?').unwrap();
+    assert_eq!(server.get(&format!("/hls/a/-/video/{segment}")).await.status, 404);
+}
+
+#[tokio::test]
 async fn the_rendition_of_a_removed_track_is_unlisted() {
     let (server, mut video) = running().await;
     let mut audio = Rig::on(&server.broadcast, "audio", aac());
