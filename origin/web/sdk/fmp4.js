@@ -46,18 +46,14 @@ export function readInit(bytes) {
 }
 
 /**
- * The index of a part in its segment, and when its first frame is decoded and shown, in seconds.
+ * The index of a part in its segment, and when its first frame is decoded, in seconds.
  * @param {Uint8Array} bytes
  * @param {number} timescale
  */
 export function readPart(bytes, timescale) {
   const fragment = findBox(new DataView(bytes.buffer), 'moof');
-  const [time, run] = [findBox(fragment, 'traf', 'tfdt'), findBox(fragment, 'traf', 'trun')];
+  const time = findBox(fragment, 'traf', 'tfdt');
   const decoded = time.getUint8(0) === 1 ? time.getUint32(4) * 2 ** 32 + time.getUint32(8) : time.getUint32(4);
-  const flags = run.getUint32(0);
-  // Each of these flags adds a field before the first sample's composition offset.
-  const fields = [0x1, 0x4, 0x100, 0x200, 0x400].filter((flag) => flags & flag).length;
-  const offset = flags & 0x800 ? run.getInt32(8 + 4 * fields) : 0;
   const index = findBox(fragment, 'mfhd').getUint32(4) & PART_INDEX_MASK;
-  return { index, decodedAt: decoded / timescale, shownAt: (decoded + offset) / timescale };
+  return { index, decodedAt: decoded / timescale };
 }

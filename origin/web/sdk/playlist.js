@@ -11,7 +11,7 @@
  * @typedef {object} Segment
  * @property {number} seq
  * @property {string} init
- * @property {number} wall capture time of its first frame
+ * @property {number} wall the date of its first frame's decode time, which is a frame or more before it is shown
  * @property {number} parts how many are listed
  * @property {boolean} isIndependent
  * @property {boolean} isComplete

@@ -11,7 +11,7 @@ export class Timeline {
   #anchors = [];
 
   /**
-   * Records the start of a segment. Returns false if the stream's times have begun anew.
+   * Records a segment's date, which belongs to its first decode time. Returns false if the times have begun anew.
    * @param {number} time
    * @param {number} wall
    */

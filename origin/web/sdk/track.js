@@ -53,7 +53,7 @@ export class Track {
   #inits = new Map();
   /**
    * Where the last two segments begin.
-   * @type {{seq: number, shownAt: number}[]}
+   * @type {{seq: number, decodedAt: number}[]}
    */
   #starts = [];
   /** Durations of the latest playlist requests. */
@@ -218,7 +218,7 @@ export class Track {
     const [segment, { rendition }] = [this.#listed(), this];
     const isWhole = part === 0 && segment?.isComplete;
     const bytes = await this.#unlessStopped(this.#requestAhead());
-    const { index, decodedAt, shownAt } = this.#buffer.read(bytes);
+    const { index, decodedAt } = this.#buffer.read(bytes);
     const beginsNext = part > 0 && index === 0;
     const isLive = !isBefore(this.#position, this.#backlogEnd);
     this.#isContiguous = true;
@@ -233,8 +233,8 @@ export class Track {
     }
     this.#forgetRequests();
     if (this.#position.part > 0) this.#requestAhead();
-    if (part === 0 && segment && !this.timeline.add(shownAt, segment.wall)) throw new StreamChanged();
-    if (index === 0 && isLive) this.#refresh(beginsNext ? seq + 1 : seq, shownAt);
+    if (part === 0 && segment && !this.timeline.add(decodedAt, segment.wall)) throw new StreamChanged();
+    if (index === 0 && isLive) this.#refresh(beginsNext ? seq + 1 : seq, decodedAt);
     await this.#buffer.append(bytes, this.#signal);
     this.hasBacklog ||= !isBefore(this.#position, this.#backlogEnd);
     this.#owner.onMedia(isLive ? this.timeline.wallOf(decodedAt) : null);
@@ -259,11 +259,11 @@ export class Track {
    * Reloads the playlist in the background, at an address that caches share. That dates the new segment, keeps
    * transcoders running, and counts this viewer.
    * @param {number} seq
-   * @param {number} shownAt
+   * @param {number} decodedAt
    */
-  async #refresh(seq, shownAt) {
+  async #refresh(seq, decodedAt) {
     const [{ rendition }, began] = [this, performance.now()];
-    this.#starts = [...this.#starts.slice(-1), { seq, shownAt }];
+    this.#starts = [...this.#starts.slice(-1), { seq, decodedAt }];
     // A lasting failure also hits the next part.
     const playlist = await this.#owner.downloads
       .playlist(rendition, { seq: seq - 1, part: 1 }, this.#signal)
@@ -274,7 +274,7 @@ export class Track {
     // A cached playlist may end before the new segment.
     for (const start of this.#starts) {
       const segment = playlist.segments.find((one) => one.seq === start.seq);
-      if (segment) this.timeline.add(start.shownAt, segment.wall);
+      if (segment) this.timeline.add(start.decodedAt, segment.wall);
     }
     this.#owner.onPlaylist(playlist);
   }

@@ -69,6 +69,8 @@ for (const [protocol, attributes] of [
     report(`library-${protocol}`, { mediaTimeErrorMs: percentile(errors, 0.5), ...(await read(page, 'whep')).stats });
     // A busy browser reads the clock code one frame late.
     assert.ok(Math.round(Math.abs(percentile(errors, 0.5)) / FRAME_MS) <= 1, `mediaTime is off by ${errors}`);
+    const exact = errors.filter((error) => Math.abs(error) < 3);
+    assert.ok(exact.length > 0, `mediaTime is off in every reading: ${errors}`);
     await eventOf(page, 'latency');
     await eventOf(page, 'quality', { reason: 'highest' });
 
