@@ -441,6 +441,25 @@ fn numbers_skipped_by_a_new_owner_share_the_elapsed_time() {
 }
 
 #[test]
+fn gaps_before_a_discontinuity_continue_the_dates_before_them() {
+    for (absence, second_gap) in [(1_200_000, "02.600000"), (60_000_000, "04.000000")] {
+        let mut rig = Rig::video(Cadence::Steady(3_000, 1));
+        // The first frame is decoded at midnight, and shown one frame later.
+        rig.wall = WallTime(951_782_400_033_333);
+        rig.group_of_seconds(2);
+        rig.end_group();
+        rig.skip_groups(2);
+        rig.discontinuity = DiscontinuitySeq(1);
+        rig.wall = rig.wall.plus_micros(2_000_000 + absence);
+        rig.group_of_seconds(2);
+        let text = text(&rig.end_group());
+        let dates = ["00.000000", "02.000000", second_gap]
+            .map(|second| format!("#EXT-X-PROGRAM-DATE-TIME:2000-02-29T00:00:{second}Z"));
+        assert_eq!(lines(&text, "#EXT-X-PROGRAM-DATE-TIME")[..3], dates, "{text}");
+    }
+}
+
+#[test]
 fn gaps_do_not_displace_playable_segments() {
     let mut rig = Rig::video(Cadence::Steady(3_000, 1));
     for _ in 0..12 {

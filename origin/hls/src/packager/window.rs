@@ -238,7 +238,7 @@ impl Window {
             let segment = Segment {
                 seq: GroupSeq(last.seq.0 + 1 + number),
                 discontinuity: last.discontinuity,
-                wall: start_ticks.map_or(wall, |_| end.plus_micros(before * each.micros())),
+                wall: end.plus_micros(before * each.micros()),
                 expected_frames: None,
                 init: Arc::clone(&last.init),
                 state: SegmentState::Gap(each),
