@@ -1,9 +1,10 @@
-//! Checks of the workspace itself: its sources, its crate graph and its released Rust API.
+//! Checks of the workspace itself: its sources, its crate graph, its versions and its released Rust API.
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
 mod crates;
 mod released_api;
 mod sources;
+mod versions;
 
 use std::path::Path;
 
