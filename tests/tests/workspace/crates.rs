@@ -1,8 +1,9 @@
 //! Keeps the crate graph as `docs/ARCHITECTURE.md` draws it.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
-use crate::root;
+use crate::read_toml;
 
 /// The folders of the crates, from the bottom up. A crate depends only on those in earlier layers.
 const LAYERS: &[&[&str]] = &[
@@ -45,8 +46,7 @@ const NARROW: &[(&str, &[&str])] = &[
 ];
 
 fn manifest(folder: &str) -> toml::Table {
-    let text = std::fs::read_to_string(root().join(folder).join("Cargo.toml")).expect("a manifest");
-    text.parse().expect("valid TOML")
+    read_toml(Path::new(folder).join("Cargo.toml"))
 }
 
 /// The workspace crates in a table of a crate's manifest, without `headwater-`.

@@ -11,3 +11,8 @@ use std::path::Path;
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the package is inside the workspace")
 }
+
+fn read_toml(file: impl AsRef<Path>) -> toml::Table {
+    let text = std::fs::read_to_string(root().join(file)).expect("the file exists");
+    text.parse().expect("valid TOML")
+}

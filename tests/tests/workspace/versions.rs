@@ -1,11 +1,6 @@
 //! `cargo install` and programs that embed the node choose versions without our lock file.
 
-use crate::root;
-
-fn read(file: &str) -> toml::Table {
-    let text = std::fs::read_to_string(root().join(file)).expect("the file exists");
-    text.parse().expect("valid TOML")
-}
+use crate::read_toml;
 
 fn text<'a>(package: &'a toml::Value, key: &str) -> &'a str {
     package[key].as_str().expect("a string")
@@ -19,7 +14,7 @@ fn is_pre_release(version: &str) -> bool {
 /// Cargo takes every later pre-release for compatible, though none promises that.
 #[test]
 fn every_pre_release_in_the_lock_file_is_pinned() {
-    let (lock, manifest) = (read("Cargo.lock"), read("Cargo.toml"));
+    let (lock, manifest) = (read_toml("Cargo.lock"), read_toml("Cargo.toml"));
     let requirement = |name: &str| {
         let dependency = manifest["workspace"]["dependencies"].get(name)?;
         dependency.get("version").unwrap_or(dependency).as_str()
