@@ -79,7 +79,7 @@ impl Fanout {
                 video: true,
                 playout_delay: None,
             };
-            let types = PayloadTypes { media: 96, rtx: Some(97) };
+            let types = PayloadTypes { media: 96, rtx: Some(97), red: None };
             let mut budget = i64::MAX;
             stream.send(&mut out, &frame, types, Some(self.now), self.now, &mut budget);
             while let Some(batch) = self.send_queue.pop_udp() {

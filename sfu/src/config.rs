@@ -44,7 +44,8 @@ pub struct SfuConfig {
     pub rtx_packets: usize,
     /// Maximum age of a packet that is still retransmitted.
     pub rtx_age: Duration,
-    /// Retransmission budget as a fraction of the bytes sent; requests beyond it are dropped.
+    /// Retransmission budget as a fraction of the video bytes sent; requests beyond it are dropped.
+    /// It rises above this with the loss that a viewer reports.
     pub rtx_ratio: f32,
     /// Maximum TCP connections per worker that are not yet matched to a session.
     pub tcp_half_open_max: usize,

@@ -121,7 +121,12 @@ impl DownTrack {
             rate_hz: self.rate.hz(),
         };
         let rtx_buffer = RtxBuffer::new(config.rtx_packets, config.rtx_age, config.rtx_ratio);
-        self.stream = Some(Stream::new(identity, self.first_sequence, rtx_buffer));
+        let mut stream = Stream::new(identity, self.first_sequence, rtx_buffer);
+        let has_audio_nack = |it: &PayloadParams| it.spec().codec == Wire::Opus && it.fb_nack();
+        if !self.is_video() && rtc.codec_config().iter().any(has_audio_nack) {
+            stream.keep_audio();
+        }
+        self.stream = Some(stream);
     }
 
     /// The payload types for a configuration, cached until it changes.
@@ -191,5 +196,9 @@ fn choose(rtc: &Rtc, mid: Mid, codec: &Codec) -> Option<PayloadTypes> {
         }
     };
     let best = rtc.codec_config().params().iter().filter(fits).min_by_key(rank)?;
-    Some(PayloadTypes { media: *best.pt(), rtx: best.resend().map(|pt| *pt) })
+    Some(PayloadTypes {
+        media: *best.pt(),
+        rtx: best.resend().map(|pt| *pt),
+        red: best.red().map(|pt| *pt),
+    })
 }

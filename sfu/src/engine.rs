@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use str0m::config::{CryptoProvider, DtlsCert};
-use str0m::format::{Codec, FormatParams};
-use str0m::media::Frequency;
+use str0m::format::Codec;
 use str0m::rtp::Extension;
 use str0m::{Rtc, RtcConfig};
 
 use crate::egress::keys;
 use crate::error::SfuError;
+use crate::sdp::Offer;
 
 /// Disables str0m's reports to viewers, since it does not send their media.
 const NEVER: Duration = Duration::from_secs(1 << 31);
@@ -22,10 +22,11 @@ const STATS_INTERVAL: Duration = Duration::from_secs(2);
 /// one.
 const AUDIO_REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Audio is not retransmitted, so a gap is awaited only long enough to cover reordering: three
-/// packets of 20 ms.
-const AUDIO_REORDER_PACKETS: usize = 3;
-const AUDIO_REORDER_TIMEOUT: Duration = Duration::from_millis(60);
+/// How many packets of 20 ms a gap in a publisher's audio is awaited: long enough for reordering and
+/// RED, or for two retransmissions over a mobile link if the publisher offers them.
+const AUDIO_REORDER_PACKETS: u8 = 3;
+const AUDIO_RESEND_PACKETS: u8 = 15;
+const AUDIO_PACKET: Duration = Duration::from_millis(20);
 
 /// The crypto provider and DTLS certificate that all peers share.
 pub(crate) struct Engine {
@@ -51,11 +52,15 @@ impl Engine {
     ///
     /// `urn:3gpp:video-orientation` is deliberately not negotiated: with it, a browser signals the
     /// rotation instead of rotating the pixels, and our frames carry no rotation.
-    pub(crate) fn publisher(&self, now: Instant) -> Rtc {
-        let mut config = self.base();
+    pub(crate) fn publisher(&self, offer: &Offer, now: Instant) -> Rtc {
+        let wait =
+            if offer.has_audio_nack() { AUDIO_RESEND_PACKETS } else { AUDIO_REORDER_PACKETS };
+        let mut config = self.base(offer);
         // High profile with packetization mode 0, which str0m's defaults lack.
         config.codec_config().add_h264(37.into(), Some(38.into()), false, 0x64_00_1f);
         config
+            .set_reordering_size_audio(wait.into())
+            .set_reordering_timeout_audio(Some(AUDIO_PACKET * wait.into()))
             .set_extension(1, Extension::AudioLevel)
             .set_extension(2, Extension::AbsoluteSendTime)
             .set_extension(3, Extension::TransportSequenceNumber)
@@ -68,8 +73,8 @@ impl Engine {
     }
 
     /// A str0m instance for a viewer. We write the RTP packets and handle the feedback ourselves.
-    pub(crate) fn viewer(&self, now: Instant) -> Rtc {
-        self.base()
+    pub(crate) fn viewer(&self, offer: &Offer, now: Instant) -> Rtc {
+        self.base(offer)
             .set_stats_interval(None)
             .set_rtcp_report_interval_audio(NEVER)
             .set_rtcp_report_interval_video(NEVER)
@@ -82,30 +87,23 @@ impl Engine {
     }
 
     /// Settings common to publishers and viewers, without header extensions.
-    fn base(&self) -> RtcConfig {
+    fn base(&self, offer: &Offer) -> RtcConfig {
         let mut config = RtcConfig::new()
             .set_crypto_provider(Arc::clone(&self.crypto))
             .set_dtls_cert(self.certificate.clone())
             .set_ice_lite(true)
             .set_stats_interval(Some(STATS_INTERVAL))
             .set_rtcp_report_interval_audio(AUDIO_REPORT_INTERVAL)
-            .set_reordering_size_audio(AUDIO_REORDER_PACKETS)
-            .set_reordering_timeout_audio(Some(AUDIO_REORDER_TIMEOUT))
             .clear_codecs()
             .enable_h264(true)
             .enable_vp8(true)
             .enable_vp9(true)
             .enable_av1(true)
+            .enable_opus(true, true)
             .clear_extension_map();
-        let stereo = FormatParams {
-            min_p_time: Some(10),
-            use_inband_fec: Some(true),
-            stereo: Some(true),
-            sprop_stereo: Some(true),
-            ..FormatParams::default()
-        };
-        let rate = Frequency::FORTY_EIGHT_KHZ;
-        config.codec_config().add_config(111.into(), None, Codec::Opus, rate, Some(2), stereo);
+        // str0m answers with its own feedback types, whatever was offered.
+        let opus = config.codec_config().iter_mut().filter(|it| it.spec().codec == Codec::Opus);
+        opus.for_each(|opus| opus.set_fb_nack(offer.has_audio_nack()));
         config
     }
 }
@@ -127,7 +125,9 @@ mod tests {
             a=extmap:3 urn:3gpp:video-orientation\r\n\
             a=extmap:5 urn:ietf:params:rtp-hdrext:sdes:mid\r\n";
         #[allow(clippy::disallowed_methods, reason = "an origin for virtual time")]
-        let mut rtc = Engine::new().unwrap().publisher(Instant::now());
+        let mut rtc = Engine::new()
+            .unwrap()
+            .publisher(&Offer::parse(offer, usize::MAX).unwrap(), Instant::now());
         let offer = SdpOffer::from_sdp_string(offer).unwrap();
         let answer = rtc.sdp_api().accept_offer(offer).unwrap().to_sdp_string();
         assert!(answer.contains("a=extmap:5 urn:ietf:params:rtp-hdrext:sdes:mid"), "{answer}");

@@ -36,6 +36,7 @@ mod packetize;
 mod peer;
 mod publisher;
 mod reachability;
+mod repair;
 mod rsa;
 mod rtp_clock;
 mod sdp;

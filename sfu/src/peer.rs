@@ -123,8 +123,8 @@ impl Peer {
         now: Now,
     ) -> Result<NewPeer, SfuError> {
         let mut rtc = Box::new(match role {
-            Role::Publisher(_) => engine.publisher(now.instant),
-            Role::Viewer(_) => engine.viewer(now.instant),
+            Role::Publisher(_) => engine.publisher(&offer, now.instant),
+            Role::Viewer(_) => engine.viewer(&offer, now.instant),
         });
         for address in candidates {
             let udp = Candidate::host(*address, "udp").ok();
@@ -193,7 +193,7 @@ impl Peer {
         let offer = SdpOffer::from_sdp_string(&self.offer.render()).map_err(|e| refused(&e))?;
         let answer = self.rtc.sdp_api().accept_offer(offer).map_err(|e| refused(&e))?;
         let answer = sdp::move_candidates(&answer.to_sdp_string());
-        let mut sdp = sdp::as_offered(&answer, &self.offer.lines);
+        let mut sdp = sdp::with_stereo(&sdp::as_offered(&answer, &self.offer.lines));
         if !self.offer.bundled {
             sdp = sdp::unbundled(&sdp);
         }

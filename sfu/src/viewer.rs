@@ -15,7 +15,7 @@ use headwater_media::{Codec, Track, WallTime};
 use str0m::Rtc;
 use str0m::crypto::CryptoProvider;
 use str0m::rtp::RtpWrite;
-use str0m::rtp::rtcp::{Rtcp, Twcc};
+use str0m::rtp::rtcp::{ReceptionReport, Rtcp, Twcc};
 
 use crate::bandwidth::Estimator;
 use crate::config::SfuConfig;
@@ -29,6 +29,7 @@ use crate::metrics;
 use crate::now::Now;
 use crate::pacer::Pacer;
 use crate::packetize::LocalPackets;
+use crate::repair::{LossSample, Repair};
 use crate::rtp_clock::Origin;
 use crate::stats::{DropReason, SessionCounters, SessionKind};
 
@@ -94,6 +95,7 @@ pub(crate) struct Viewer {
     pacer: Pacer,
     /// Set if the viewer sends transport-wide feedback on its video.
     estimator: Option<Box<Estimator>>,
+    repair: Repair,
     /// Set once the viewer is connected.
     srtp: Option<SrtpSender>,
     /// The viewer is connected and waiting for its backlog.
@@ -125,6 +127,7 @@ impl Viewer {
             origin: Origin::default(),
             pacer: Pacer::new(now.instant),
             estimator: None,
+            repair: Repair::default(),
             srtp: None,
             needs_backlog: false,
             must_renegotiate: false,
@@ -184,24 +187,52 @@ impl Viewer {
             }
             Rtcp::Twcc(report) => self.estimate(report, now.instant),
             Rtcp::ReceiverReport(report) => {
-                let has_video = self.down_tracks.iter().any(DownTrack::is_video);
-                for block in report.reports.iter() {
-                    let Some(down_track) = self.down_track_by_ssrc(*block.ssrc) else { continue };
-                    let (is_video, loss) =
-                        (down_track.is_video(), down_track.loss.take(block, now.instant));
-                    if let Some(stream) = &mut down_track.stream {
-                        stream.acknowledged();
-                    }
-                    if let Some(loss) = loss.filter(|_| is_video || !has_video) {
-                        self.counters.loss_per_mille.store(loss, Ordering::Relaxed);
-                        self.counters.reports.fetch_add(1, Ordering::Relaxed);
-                    }
-                    if let Some(micros) = round_trip(block.last_sr_time, block.last_sr_delay, now) {
-                        self.counters.rtt_micros.store(micros, Ordering::Relaxed);
-                    }
-                }
+                report.reports.iter().for_each(|block| self.reported(block, now));
             }
             _ => {}
+        }
+    }
+
+    /// Handles a block of a receiver report.
+    fn reported(&mut self, block: &ReceptionReport, now: Now) {
+        let has_video = self.down_tracks.iter().any(DownTrack::is_video);
+        let Some(down_track) = self.down_track_by_ssrc(*block.ssrc) else { return };
+        let (is_video, loss) = (down_track.is_video(), down_track.loss.take(block, now.instant));
+        if let Some(stream) = &mut down_track.stream {
+            stream.acknowledged();
+        }
+        if let Some(loss) = loss.filter(|_| is_video || !has_video) {
+            self.counters.loss_per_mille.store(loss, Ordering::Relaxed);
+            self.counters.reports.fetch_add(1, Ordering::Relaxed);
+            // Transport-wide feedback comes sooner, and shows bursts.
+            if !self.estimator.as_ref().is_some_and(|estimator| estimator.has_feedback()) {
+                let lost = loss.max(0).cast_unsigned();
+                self.repair(
+                    LossSample { packets: 1_000, lost, ..LossSample::default() },
+                    now.instant,
+                );
+            }
+        }
+        if let Some(micros) = round_trip(block.last_sr_time, block.last_sr_delay, now) {
+            self.counters.rtt_micros.store(micros, Ordering::Relaxed);
+        }
+    }
+
+    /// Adapts the repair of both tracks to the link's loss.
+    fn repair(&mut self, sample: LossSample, now: Instant) {
+        if !self.repair.observe(sample, now) {
+            return;
+        }
+        let room = self.estimator.as_ref().and_then(|estimator| estimator.audio_packet_bytes());
+        let bytes_max = room.unwrap_or(usize::MAX).min(self.config.payload_bytes);
+        for down_track in &mut self.down_tracks {
+            let is_video = down_track.is_video();
+            let Some(stream) = &mut down_track.stream else { continue };
+            if is_video {
+                stream.set_rtx_ratio(self.repair.video_budget().max(self.config.rtx_ratio));
+            } else {
+                stream.set_redundancy(self.repair.redundancy(bytes_max));
+            }
         }
     }
 
@@ -213,11 +244,13 @@ impl Viewer {
         let micros = |at: Instant| at.saturating_duration_since(now).as_micros() as i64;
         let packets =
             packets.take(REPORTED_PACKETS_MAX).map(|(number, _, at)| (*number, at.map(micros)));
-        estimator.feedback(packets, self.counters.video_wanted.load(Ordering::Relaxed), now);
+        let wanted = self.counters.video_wanted.load(Ordering::Relaxed);
+        let sample = estimator.feedback(packets, wanted, now);
         let estimate = estimator.video_bitrate();
         if *self.counters.video_estimate.borrow() != estimate {
             self.counters.video_estimate.send_replace(estimate);
         }
+        self.repair(sample, now);
     }
 
     /// Whether more video is queued than the link carries in time. A keyframe does not count against the
@@ -419,14 +452,16 @@ impl Viewer {
         let mut sent = Sent::default();
         let round_trip = Duration::from_micros(self.counters.rtt_micros.load(Ordering::Relaxed));
         for (ssrc, sequence) in std::mem::take(&mut self.nacked) {
-            if self.pacer.allows_resend()
-                && let Some(stream) =
-                    self.down_track_by_ssrc(ssrc).and_then(|it| it.stream.as_mut())
-            {
-                let resent = stream.resend(out, sequence, now.instant, round_trip);
+            let has_room = self.pacer.allows_resend();
+            let Some(down_track) = self.down_track_by_ssrc(ssrc) else { continue };
+            let is_video = down_track.is_video();
+            let stream = down_track.stream.as_mut().filter(|_| has_room || !is_video);
+            let Some(stream) = stream else { continue };
+            let resent = stream.resend(out, sequence, now.instant, round_trip);
+            if is_video {
                 self.pacer.resent(resent.bytes);
-                sent += resent;
             }
+            sent += resent;
         }
         metrics::resent(sent.packets);
         sent
@@ -554,9 +589,7 @@ impl Viewer {
             video,
             playout_delay,
         };
-        // Audio is not paced: it is small and would be delayed behind video.
-        let mut unpaced = i64::MAX;
-        let budget = if video { &mut self.pacer.budget } else { &mut unpaced };
+        let budget = &mut self.pacer.budget;
         let (next, sent) = stream.send(out, &frame_out, types, capture_at, now.instant, budget);
         progress.sent = next;
         if next == view.packets.payloads.len() {

@@ -6,10 +6,10 @@ node_script() {
   step "$1" tests/e2e/alone node "$2"
 }
 
-describe 'long goals' '[FILE…] --release' '40 min' \
+describe 'long goals' '[FILE…] --release' '50 min' \
   'The e2e files that have goals for latency, freezes and sync, at full length. Needs an idle machine.'
 run_long_goals() {
-  local specs=(backup drain failover hops latency layers moment monetize operations record renditions rooms)
+  local specs=(backup drain failover hops latency layers loss moment monetize operations record renditions rooms)
   expect_names "${specs[@]}"
   ((${#NAMES[@]})) || NAMES=("${specs[@]}")
   TEST_OPTIONS+=' strict'

@@ -44,6 +44,18 @@ export function iceServersOf(link) {
   });
 }
 
+/**
+ * Chromium plays Opus in mono, and repairs none of it by retransmission, unless its offer asks for both.
+ * @param {string} offer
+ */
+function withAudioOptions(offer) {
+  return offer
+    .replaceAll('useinbandfec=1', 'useinbandfec=1;stereo=1')
+    .replaceAll(/^a=rtpmap:(\d+) opus\/.*\r\n/gim, (line, type) =>
+      offer.includes(`a=rtcp-fb:${type} nack\r\n`) ? line : `${line}a=rtcp-fb:${type} nack\r\n`,
+    );
+}
+
 /** One WHIP or WHEP session. */
 export class Session {
   #pc;
@@ -116,8 +128,7 @@ export class Session {
   async #offer(endpoint, signal, waitMs, options = {}) {
     const pc = this.#pc;
     const { type, sdp } = await pc.createOffer(options);
-    // Chromium plays Opus in mono unless its local description asks for stereo.
-    await pc.setLocalDescription({ type, sdp: sdp?.replaceAll('useinbandfec=1', 'useinbandfec=1;stereo=1') });
+    await pc.setLocalDescription({ type, sdp: withAudioOptions(sdp ?? '') });
     const limit = AbortSignal.timeout(ANSWER_TIMEOUT_MS + waitMs);
     const response = await request(endpoint, {
       method: 'POST',

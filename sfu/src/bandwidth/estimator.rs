@@ -1,12 +1,13 @@
 //! Estimates what a viewer's link carries: down at once when it congests, up after a probe.
 //!
 //! A link has no estimate until it congests. Then the estimate is a little below the bitrate that
-//! arrived. Layers have fixed bitrates, so only padding can show that there is room for more. See
+//! arrived, so it leaves room to repair what the link loses. Layers have fixed bitrates, so only padding can show that there is room for more. See
 //! `docs/decisions/0007-own-bandwidth-estimate.md`.
 
 use std::time::{Duration, Instant};
 
 use super::history::{History, INTERVALS, bitrate, loss, standing_delay};
+use crate::repair::LossSample;
 
 /// The share of a link's capacity to use, so that its queue drains.
 const USABLE: f64 = 0.85;
@@ -18,13 +19,22 @@ const VIDEO_MIN_BPS: f64 = 50e3;
 
 /// A standing queue that grows by this much is congestion.
 const QUEUE_MICROS: i64 = 150_000;
-/// So is this loss behind this much queue, and this loss without any, as behind a policer.
+/// So is this much more loss than usual behind this much queue.
 const QUEUED_LOSS: (f64, i64) = (0.05, 25_000);
-const POLICED_LOSS: f64 = 0.35;
-/// Lasting loss from this level on calls for a smaller layer: retransmissions no longer suffice.
-const LASTING_LOSS: f64 = 0.12;
-/// The weight of an interval in the lasting loss.
-const LOSS_WEIGHT: f64 = 0.03;
+/// A policer has no queue. It shows by this much more loss than usual in each of this many intervals,
+/// which bursts of loss do not keep up.
+const POLICED_LOSS: (f64, u8) = (0.25, 8);
+/// The usual loss varies up to this multiple in half a second.
+const LOSS_SPREAD: f64 = 2.0;
+/// Loss that stays above this calls for a smaller layer: repair no longer suffices, or is the cause.
+const USUAL_LOSS_MAX: f64 = 0.33;
+/// The weight of a packet in the usual loss, and at most that of an interval: it follows the last
+/// several seconds.
+const LOSS_WEIGHT: f64 = 0.0006;
+const LOSS_WEIGHT_MAX: f64 = 0.04;
+/// The share of a limited link that audio may take with its redundancy, and its packets per second.
+const AUDIO_SHARE: f64 = 0.4;
+const AUDIO_PACKET_RATE: f64 = 50.0;
 /// The lowest delay rises by this much per interval, to follow clock drift and route changes.
 const DRIFT_MICROS: i64 = 100;
 /// A greater change of the delay is a step of the viewer's clock.
@@ -61,7 +71,7 @@ struct Probe {
 
 struct Limit {
     bitrate: f64,
-    /// False if only lasting loss has set it: dropping frames would not help then.
+    /// False if only the usual loss has set it: dropping frames would not help then.
     is_paced: bool,
     since: Instant,
     probe: Option<Probe>,
@@ -77,7 +87,10 @@ pub(crate) struct Estimator {
     /// The lowest standing delay: ever, and since the last decrease.
     floor: Option<i64>,
     base: Option<i64>,
-    lasting_loss: f64,
+    /// The loss while there is no queue, which sending less would not prevent.
+    usual_loss: f64,
+    /// Intervals in a row that look like a policer's.
+    policed: u8,
     /// Bits per second, and the bytes since a time from which it is measured anew.
     audio: (f64, u32, Instant),
     limit: Option<Limit>,
@@ -91,7 +104,8 @@ impl Estimator {
             history,
             floor: None,
             base: None,
-            lasting_loss: 0.0,
+            usual_loss: 0.0,
+            policed: 0,
             audio,
             limit: None,
         }
@@ -110,7 +124,17 @@ impl Estimator {
         if let Some(probe) = self.limit.as_mut().and_then(|limit| limit.probe.as_mut()) {
             probe.bytes += f64::from(bytes);
         }
-        self.history.sent(self.micros(now), bytes)
+        self.history.sent(self.micros(now), bytes, is_audio)
+    }
+
+    /// Records an audio packet that is sent again under its number.
+    pub(crate) fn repeated_audio(&mut self, bytes: usize) {
+        self.audio.1 += bytes as u32;
+    }
+
+    /// Whether the viewer sends the feedback that it has negotiated.
+    pub(crate) fn has_feedback(&self) -> bool {
+        self.floor.is_some()
     }
 
     fn micros(&self, now: Instant) -> i64 {
@@ -123,19 +147,25 @@ impl Estimator {
     }
 
     /// Takes feedback: packet numbers with their arrival in microseconds, if they arrived. `wanted` is
-    /// the bitrate of the largest layer.
+    /// the bitrate of the largest layer. Returns the loss that it shows.
     pub(crate) fn feedback(
         &mut self,
         packets: impl Iterator<Item = (u64, Option<i64>)>,
         wanted: u32,
         now: Instant,
-    ) {
+    ) -> LossSample {
         for (number, arrival) in packets {
             if self.history.reported(number, arrival) {
+                self.follow_loss();
                 self.check_congestion(now);
                 self.check_probe(wanted, now);
             }
         }
+        self.start_probe(now);
+        std::mem::take(&mut self.history.sample)
+    }
+
+    fn start_probe(&mut self, now: Instant) {
         let Some(limit) = &mut self.limit else { return };
         limit.probe.take_if(|probe| now > probe.start + PROBE_TIMEOUT);
         let recent = self.history.intervals.last().map(|last| last.delay).or(self.floor);
@@ -154,10 +184,23 @@ impl Estimator {
         }
     }
 
+    /// Learns from the loss of the interval that has just ended.
+    fn follow_loss(&mut self) {
+        let Some(newest) = self.history.intervals.last() else { return };
+        let lost = loss(&[*newest]);
+        let is_heavy = lost > self.usual_loss + POLICED_LOSS.0;
+        self.policed = if is_heavy { self.policed.saturating_add(1) } else { 0 };
+        if self.floor.is_some_and(|floor| newest.delay - floor <= QUEUED_LOSS.1)
+            && self.limit.as_ref().is_none_or(|limit| limit.probe.is_none())
+        {
+            let packets = f64::from(newest.arrived + newest.lost);
+            self.usual_loss +=
+                (lost - self.usual_loss) * (packets * LOSS_WEIGHT).min(LOSS_WEIGHT_MAX);
+        }
+    }
+
     fn check_congestion(&mut self, now: Instant) {
         let intervals = &self.history.intervals[..];
-        let newest = loss(&intervals[intervals.len().saturating_sub(1)..]);
-        self.lasting_loss += (newest - self.lasting_loss) * LOSS_WEIGHT;
         if intervals.len() < INTERVALS {
             return;
         }
@@ -168,15 +211,22 @@ impl Estimator {
         };
         let (floor, base) = (lowest(self.floor), lowest(self.base));
         (self.floor, self.base) = (Some(floor), Some(base));
-        // One burst of loss is no congestion.
-        let is_steady = intervals.iter().filter(|it| it.lost > 0).count() > INTERVALS / 2;
-        let lost = if is_steady { loss(intervals) } else { 0.0 };
-        let is_congested = delay - base > QUEUE_MICROS
-            || (lost > QUEUED_LOSS.0 && delay - floor > QUEUED_LOSS.1)
-            || lost > POLICED_LOSS;
-        if !is_congested && self.lasting_loss < LASTING_LOSS {
+        // Bursts of loss are no congestion.
+        let lossy = intervals.iter().filter(|it| it.lost > 0).count();
+        let excess = loss(intervals) - LOSS_SPREAD * self.usual_loss;
+        let is_policed = self.policed >= POLICED_LOSS.1;
+        let is_queued = lossy > INTERVALS / 2 && delay - floor > QUEUED_LOSS.1;
+        let is_congested =
+            delay - base > QUEUE_MICROS || (is_queued && excess > QUEUED_LOSS.0) || is_policed;
+        if !is_congested && self.usual_loss < USUAL_LOSS_MAX {
             return;
         }
+        if is_policed {
+            self.usual_loss = 0.0;
+        }
+        // Leaves time to see whether the smaller layer helps.
+        self.usual_loss = self.usual_loss.min(USUAL_LOSS_MAX * 0.75);
+        self.history.sample.is_congestion |= is_congested;
         let arrived = USABLE * bitrate(intervals);
         // Little may have arrived because little was sent.
         let bitrate = self
@@ -192,7 +242,7 @@ impl Estimator {
             probe_wait: PROBE_WAIT.0,
             successes: 0,
         });
-        (self.base, self.lasting_loss) = (None, 0.0);
+        (self.base, self.policed) = (None, 0);
         self.history.restart();
     }
 
@@ -201,8 +251,8 @@ impl Estimator {
         let Some(probe) = &mut limit.probe else { return };
         let intervals = &self.history.intervals[..];
         let recent = &intervals[intervals.len().saturating_sub(3)..];
-        let is_lossy = loss(intervals) > 2.0 * self.lasting_loss + PROBE_LOSS
-            || self.lasting_loss > LASTING_LOSS * 0.8;
+        let is_lossy = loss(intervals) > LOSS_SPREAD * self.usual_loss + PROBE_LOSS
+            || self.usual_loss > USUAL_LOSS_MAX * 0.8;
         let is_over = probe.end.is_some_and(|end| self.history.first_unreported() >= end);
         if is_lossy || standing_delay(recent) - probe.delay > PROBE_QUEUE_MICROS {
             limit.probe_wait = (limit.probe_wait * 2).min(PROBE_WAIT.1);
@@ -225,6 +275,12 @@ impl Estimator {
         self.limit.as_ref().map(|limit| ((limit.bitrate - self.audio.0) / OVERHEAD) as u32)
     }
 
+    /// The size that an audio packet may have with its redundancy, if the link has shown a limit.
+    pub(crate) fn audio_packet_bytes(&self) -> Option<usize> {
+        let limit = self.limit.as_ref().filter(|limit| limit.is_paced)?;
+        Some((limit.bitrate * AUDIO_SHARE / AUDIO_PACKET_RATE / 8.0) as usize)
+    }
+
     /// Bytes per second to which video is paced, so that it queues here and not before the audio.
     pub(crate) fn pace(&self, now: Instant) -> Option<u64> {
         let limit = self.limit.as_ref().filter(|limit| limit.is_paced)?;
@@ -233,6 +289,7 @@ impl Estimator {
             self.history.oldest_unreported_micros().map_or(0, |sent| self.micros(now) - sent);
         let drains = now < limit.since + DRAIN.1 && waited > DRAIN.0;
         let bitrate = if drains { 0.0 } else { probed.unwrap_or(limit.bitrate * PACE) };
+        let bitrate = bitrate / (1.0 - self.usual_loss);
         Some(((bitrate - self.audio.0).max(VIDEO_MIN_BPS) / 8.0) as u64)
     }
 
@@ -244,7 +301,8 @@ impl Estimator {
         if elapsed >= PROBE_DURATION {
             probe.end = Some(self.history.next);
         }
-        probe.end.is_none() && probe.bytes * 8.0 < probe.bitrate * elapsed.as_secs_f64()
+        let arriving = probe.bytes * 8.0 * (1.0 - self.usual_loss);
+        probe.end.is_none() && arriving < probe.bitrate * elapsed.as_secs_f64()
     }
 
     /// The deadline for calling [`Self::needs_padding`] after a call at `last`.

@@ -2,6 +2,8 @@
 
 use std::collections::VecDeque;
 
+use crate::repair::LossSample;
+
 /// The length of an interval on the viewer's clock.
 const INTERVAL_MICROS: i64 = 100_000;
 /// Intervals that are kept.
@@ -43,16 +45,25 @@ pub(super) fn standing_delay(intervals: &[Interval]) -> i64 {
     intervals.iter().map(|it| it.delay).min().unwrap_or(0)
 }
 
+struct Unreported {
+    micros: i64,
+    bytes: u32,
+    is_audio: bool,
+}
+
 /// The sent packets, and the newest intervals.
 #[derive(Default)]
 pub(super) struct History {
-    /// Send time and size of the packets before `next`.
-    unreported: VecDeque<(i64, u32)>,
+    /// The packets before `next`.
+    unreported: VecDeque<Unreported>,
     /// The number of the next packet.
     pub(super) next: u64,
     counted_from: u64,
-    /// Losses since the last arrival.
+    /// Losses since the last arrival, and those of audio among them.
     lost: u32,
+    audio_lost: u8,
+    /// What was reported since this was last taken, without outages.
+    pub(super) sample: LossSample,
     last_arrival: i64,
     open: Option<Interval>,
     /// Oldest first.
@@ -61,11 +72,11 @@ pub(super) struct History {
 
 impl History {
     /// Records a packet, and returns its number.
-    pub(super) fn sent(&mut self, micros: i64, bytes: u32) -> u16 {
+    pub(super) fn sent(&mut self, micros: i64, bytes: u32, is_audio: bool) -> u16 {
         if self.unreported.len() == UNREPORTED_MAX {
             self.unreported.pop_front();
         }
-        self.unreported.push_back((micros, bytes));
+        self.unreported.push_back(Unreported { micros, bytes, is_audio });
         self.next += 1;
         (self.next - 1) as u16
     }
@@ -77,12 +88,12 @@ impl History {
 
     /// When that packet was sent.
     pub(super) fn oldest_unreported_micros(&self) -> Option<i64> {
-        self.unreported.front().map(|(sent, _)| *sent)
+        self.unreported.front().map(|packet| packet.micros)
     }
 
     /// Starts anew: no interval has a packet that was sent so far.
     pub(super) fn restart(&mut self) {
-        (self.counted_from, self.lost, self.open) = (self.next, 0, None);
+        (self.counted_from, self.lost, self.audio_lost, self.open) = (self.next, 0, 0, None);
         self.intervals.clear();
     }
 
@@ -92,28 +103,32 @@ impl History {
         let skipped = number.checked_sub(self.first_unreported()).filter(|_| number < self.next);
         let packet =
             skipped.and_then(|skipped| self.unreported.drain(..=skipped as usize).next_back());
-        let Some((sent, bytes)) = packet.filter(|_| number >= self.counted_from) else {
+        let Some(packet) = packet.filter(|_| number >= self.counted_from) else {
             return false;
         };
         let Some(arrival) = arrival else {
             self.lost = self.lost.saturating_add(1).min(UNREPORTED_MAX as u32);
+            self.audio_lost = self.audio_lost.saturating_add(packet.is_audio.into());
             return false;
         };
         if (arrival - std::mem::replace(&mut self.last_arrival, arrival)).abs() > OUTAGE_MICROS {
-            (self.open, self.lost) = (None, 0);
+            (self.open, self.lost, self.audio_lost) = (None, 0, 0);
             self.intervals.clear();
         }
+        self.sample.packets += 1 + self.lost;
+        self.sample.lost += self.lost;
+        self.sample.audio_burst = self.sample.audio_burst.max(std::mem::take(&mut self.audio_lost));
         let is_over = |open: &mut Interval| arrival - open.start >= INTERVAL_MICROS;
         let complete = self.open.take_if(is_over);
         if let Some(complete) = complete {
             self.intervals.drain(..self.intervals.len().saturating_sub(INTERVALS - 1));
             self.intervals.push(Interval { end: arrival, ..complete });
         }
-        let delay = arrival - sent;
+        let delay = arrival - packet.micros;
         let new = Interval { start: arrival, end: arrival, bytes: 0, arrived: 0, lost: 0, delay };
         let open = self.open.get_or_insert(new);
         // The limits keep sums in range if a viewer's clock stands still.
-        open.bytes = open.bytes.saturating_add(bytes);
+        open.bytes = open.bytes.saturating_add(packet.bytes);
         open.arrived = (open.arrived + 1).min(u16::MAX.into());
         open.lost = (open.lost + std::mem::take(&mut self.lost)).min(u16::MAX.into());
         open.delay = open.delay.min(delay);

@@ -1,22 +1,30 @@
-//! The estimator on a simulated link, with a sender that paces and changes layers as the node does.
+//! The estimator on a simulated link, with a sender that paces, repairs and changes layers as the
+//! node does.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use super::Estimator;
+use crate::repair::Repair;
 
 /// Video layers in kb/s.
 const LADDER: [u32; 3] = [270, 1_070, 2_400];
 const SIMULCAST: [u32; 3] = [150, 500, 1_500];
-const AUDIO_BYTES: usize = 380;
+const OPUS_BYTES: usize = 300;
+const AUDIO_BYTES: usize = OPUS_BYTES + 80;
 const PACKET_BYTES: usize = 1_200;
 const ONE_WAY_MS: f64 = 25.0;
 
-/// A bottleneck with a queue that drops from its tail.
+/// A bottleneck with a queue that drops from its tail, and loss behind it.
 struct Link {
     kbps: f64,
     queue_ms: f64,
     loss: f64,
+    /// The mean length of the outages in which it loses packets; 0 loses them one by one.
+    burst_ms: f64,
+    is_out: bool,
+    /// A policer drops what a queue would delay.
+    is_policer: bool,
     jitter_ms: f64,
     busy_until: f64,
     seed: u64,
@@ -24,7 +32,18 @@ struct Link {
 
 impl Link {
     fn new(kbps: f64, queue_ms: f64) -> Self {
-        Self { kbps, queue_ms, loss: 0.0, jitter_ms: 0.0, busy_until: 0.0, seed: 7 }
+        let (loss, burst_ms, is_out, is_policer) = (0.0, 0.0, false, false);
+        Self {
+            kbps,
+            queue_ms,
+            loss,
+            burst_ms,
+            is_out,
+            is_policer,
+            jitter_ms: 0.0,
+            busy_until: 0.0,
+            seed: 7,
+        }
     }
 
     fn random(&mut self) -> f64 {
@@ -32,13 +51,23 @@ impl Link {
         (self.seed >> 11) as f64 / (1_u64 << 53) as f64
     }
 
+    /// Lets a millisecond pass.
+    fn step(&mut self) {
+        if self.burst_ms > 0.0 {
+            let odds = if self.is_out { 1.0 } else { self.loss / (1.0 - self.loss) };
+            self.is_out ^= self.random() < odds / self.burst_ms;
+        }
+    }
+
     /// When a packet sent at `now` arrives, in milliseconds.
     fn carry(&mut self, now: f64, bytes: usize) -> Option<f64> {
-        if self.busy_until - now > self.queue_ms || self.random() < self.loss {
+        let is_lost = if self.burst_ms > 0.0 { self.is_out } else { self.random() < self.loss };
+        if self.busy_until - now > self.queue_ms {
             return None;
         }
         self.busy_until = self.busy_until.max(now) + bytes as f64 * 8.0 / self.kbps;
-        Some(self.busy_until + ONE_WAY_MS + self.random() * self.jitter_ms)
+        let leaves = if self.is_policer { now } else { self.busy_until };
+        Some(leaves + ONE_WAY_MS + self.random() * self.jitter_ms).filter(|_| !is_lost)
     }
 }
 
@@ -48,8 +77,16 @@ struct Seen {
     /// Milliseconds on each layer.
     layers: [u64; 3],
     media_bytes: usize,
+    frames_dropped: u32,
     audio_lost: u32,
     audio_delay_ms: f64,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Kind {
+    Audio,
+    Video,
+    Padding,
 }
 
 struct Viewer {
@@ -59,7 +96,10 @@ struct Viewer {
     /// Video bytes that wait, and those that may be sent.
     queued: usize,
     budget: f64,
-    in_flight: VecDeque<(u64, Option<f64>)>,
+    /// Each packet's number, arrival and bytes of video.
+    in_flight: VecDeque<(u64, Option<f64>, usize)>,
+    repair: Repair,
+    resend_budget: f64,
     seen: Seen,
 }
 
@@ -76,27 +116,43 @@ impl Viewer {
         link: &mut Link,
         (ms, now): (u64, Instant),
         bytes: usize,
-        is_audio: bool,
+        kind: Kind,
     ) -> Option<f64> {
         let number = self.estimator.next_number();
-        self.estimator.sent(bytes, is_audio, now);
+        self.estimator.sent(bytes, kind == Kind::Audio, now);
         let arrival = link.carry(ms as f64, bytes);
-        self.in_flight.push_back((number, arrival));
+        self.in_flight.push_back((number, arrival, if kind == Kind::Video { bytes } else { 0 }));
         arrival
+    }
+
+    fn report(&mut self, (ms, now): (u64, Instant)) {
+        let has_arrived = |at: Option<f64>| at.is_some_and(|at| at + ONE_WAY_MS < ms as f64);
+        let last = self.in_flight.iter().rposition(|(_, at, _)| has_arrived(*at));
+        let reported: Vec<_> = self.in_flight.drain(..last.map_or(0, |last| last + 1)).collect();
+        for (_, _, bytes) in reported.iter().filter(|(_, at, _)| at.is_none()) {
+            if self.resend_budget > 0.0 {
+                self.resend_budget -= *bytes as f64;
+                self.queued += bytes;
+            }
+        }
+        let packets = reported.iter().map(|(n, at, _)| (*n, at.map(|at| (at * 1e3) as i64)));
+        let sample = self.estimator.feedback(packets, self.layers[2] * 1_000, now);
+        self.repair.observe(sample, now);
+    }
+
+    fn audio_bytes(&self) -> usize {
+        let copies = self.repair.redundancy(0).distances.iter().filter(|it| **it > 0).count();
+        let room = self.estimator.audio_packet_bytes().unwrap_or(PACKET_BYTES) / OPUS_BYTES;
+        AUDIO_BYTES + OPUS_BYTES * copies.min(room.saturating_sub(1))
     }
 
     fn step(&mut self, link: &mut Link, at @ (ms, now): (u64, Instant), phase: u64) {
         let own = ms + phase;
         if own.is_multiple_of(100) {
-            let has_arrived =
-                |(_, at): &(u64, Option<f64>)| at.is_some_and(|at| at + ONE_WAY_MS < ms as f64);
-            let count = self.in_flight.iter().rposition(has_arrived).map_or(0, |last| last + 1);
-            let packets =
-                self.in_flight.drain(..count).map(|(n, at)| (n, at.map(|at| (at * 1e3) as i64)));
-            self.estimator.feedback(packets, self.layers[2] * 1_000, now);
+            self.report(at);
         }
         if own.is_multiple_of(20) {
-            match self.send(link, at, AUDIO_BYTES, true) {
+            match self.send(link, at, self.audio_bytes(), Kind::Audio) {
                 Some(arrival) => {
                     self.seen.audio_delay_ms = self.seen.audio_delay_ms.max(arrival - ms as f64)
                 }
@@ -120,16 +176,20 @@ impl Viewer {
             let size = if switches || own.is_multiple_of(2_000) { 7.0 } else { 43.0 / 49.0 };
             if self.queued as f64 <= pace * 700.0 {
                 self.queued += (mean * size) as usize;
+                let earned = mean * size * f64::from(self.repair.video_budget().max(0.15));
+                self.resend_budget = (self.resend_budget + earned).min(256e3);
+            } else {
+                self.seen.frames_dropped += 1;
             }
         }
         self.budget = (self.budget + pace).min(pace * 20.0 + 1.0);
         while self.queued > 0 && self.budget > 0.0 {
             let bytes = self.queued.min(PACKET_BYTES);
             (self.queued, self.budget) = (self.queued - bytes, self.budget - bytes as f64);
-            self.seen.media_bytes += self.send(link, at, bytes, false).map_or(0, |_| bytes);
+            self.seen.media_bytes += self.send(link, at, bytes, Kind::Video).map_or(0, |_| bytes);
         }
         while self.estimator.needs_padding(now) && self.queued == 0 {
-            self.send(link, at, PACKET_BYTES, false);
+            self.send(link, at, PACKET_BYTES, Kind::Padding);
         }
         self.seen.layers[self.layer] += 1;
     }
@@ -146,6 +206,8 @@ impl World {
             queued: 0,
             budget: 0.0,
             in_flight: VecDeque::new(),
+            repair: Repair::default(),
+            resend_budget: 256e3,
             seen: Seen::default(),
         };
         Self { origin, now: 0, link, viewers: (0..viewers).map(viewer).collect() }
@@ -155,6 +217,7 @@ impl World {
     fn run(&mut self, seconds: u64) -> Vec<Seen> {
         for _ in 0..seconds * 1_000 {
             self.now += 1;
+            self.link.step();
             let at = (self.now, self.origin + Duration::from_millis(self.now));
             for (index, viewer) in self.viewers.iter_mut().enumerate() {
                 viewer.step(&mut self.link, at, 7 * index as u64);
@@ -211,10 +274,44 @@ fn a_short_outage_is_no_congestion() {
 }
 
 #[test]
-fn lasting_loss_gets_a_smaller_layer_but_drops_no_frames() {
-    let mut world = World::new(Link { loss: 0.18, ..Link::new(20_000.0, 100.0) }, LADDER, 1);
-    world.run(8);
-    assert!(world.viewers[0].layer < 2 && world.viewers[0].estimator.pace(world.origin).is_none());
+fn loss_that_can_be_repaired_keeps_the_layer() {
+    for (loss, burst_ms) in [(0.1, 0.0), (0.2, 0.0), (0.1, 60.0), (0.2, 60.0), (0.1, 150.0)] {
+        for seed in 1..6 {
+            let link = Link { loss, burst_ms, seed, jitter_ms: 30.0, ..Link::new(8_000.0, 300.0) };
+            let seen = World::new(link, LADDER, 1).run(120).remove(0);
+            assert!(seen.layers[2] > 108_000, "{loss} in {burst_ms} ms, seed {seed}: {seen:?}");
+        }
+    }
+}
+
+#[test]
+fn the_layer_goes_down_when_repair_and_media_do_not_both_fit() {
+    let mut world = World::new(Link::new(3_200.0, 300.0), LADDER, 1);
+    assert_eq!(world.run(20)[0].layers, [0, 0, 20_000]);
+    world.link.loss = 0.2;
+    world.run(10);
+    let seen = world.run(60).remove(0);
+    assert!(seen.layers[1] > 54_000 && seen.frames_dropped == 0, "{seen:?}");
+}
+
+#[test]
+fn a_policer_is_not_mistaken_for_loss_that_can_be_repaired() {
+    for (kbps, layer) in [(600.0, 0), (1_700.0, 1), (2_500.0, 1)] {
+        let mut world =
+            World::new(Link { is_policer: true, ..Link::new(20_000.0, 100.0) }, LADDER, 1);
+        world.run(10);
+        world.link.kbps = kbps;
+        world.run(15);
+        let seen = world.run(60).remove(0);
+        assert!(seen.layers[layer] > 48_000 && seen.audio_lost < 150, "{kbps} kb/s: {seen:?}");
+    }
+}
+
+#[test]
+fn loss_beyond_repair_gets_a_smaller_layer() {
+    let mut world = World::new(Link { loss: 0.38, ..Link::new(20_000.0, 100.0) }, LADDER, 1);
+    world.run(10);
+    assert!(world.viewers[0].layer < 2);
     world.run(30);
     world.link.loss = 0.0;
     world.run(25);

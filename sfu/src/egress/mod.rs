@@ -3,6 +3,7 @@
 //! str0m handles ICE, DTLS and incoming packets; its own SRTP output for viewers is discarded. See
 //! `docs/decisions/0001-own-egress.md`.
 
+mod audio;
 mod header;
 pub(crate) mod keys;
 pub(crate) mod playout_delay;

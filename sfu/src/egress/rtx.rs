@@ -1,4 +1,4 @@
-//! Recently sent packets, kept for retransmission. Entries reference the payloads that all viewers
+//! Recently sent video packets, kept for retransmission. Entries reference the payloads that all viewers
 //! share, so they cost a few bytes per frame and copy no media.
 
 use std::collections::VecDeque;
@@ -80,6 +80,10 @@ impl RtxBuffer {
             budget: BUDGET_MAX_BYTES,
             ratio,
         }
+    }
+
+    pub(crate) fn set_ratio(&mut self, ratio: f32) {
+        self.ratio = ratio;
     }
 
     /// The largest of the last few packets, to send again as padding.

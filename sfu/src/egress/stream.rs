@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use headwater_media::WallTime;
 
+use super::audio::{AudioHistory, AudioPacket, Distances};
 use super::header::{ExtensionIds, Header};
 use super::playout_delay::PlayoutDelay;
 use super::rtcp::{self, SenderInfo};
@@ -13,6 +14,7 @@ use super::send_queue::{Path, SendQueue};
 use super::srtp::SrtpSender;
 use crate::bandwidth::Estimator;
 use crate::packetize::LocalPackets;
+use crate::repair::Redundancy;
 
 /// Size of the original sequence number that starts an RTX payload (RFC 4588 §4).
 const OSN_BYTES: usize = 2;
@@ -25,11 +27,12 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// more than the report.
 const REPORT_SLACK: Duration = Duration::from_millis(100);
 
-/// A track's payload type, and its RTX payload type if negotiated.
+/// A track's payload type, and those of RTX and RED if negotiated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PayloadTypes {
     pub(crate) media: u8,
     pub(crate) rtx: Option<u8>,
+    pub(crate) red: Option<u8>,
 }
 
 /// A stream's parameters, as negotiated in the answer.
@@ -51,7 +54,7 @@ pub(crate) struct FrameOut<'a> {
     pub(crate) from: usize,
     /// RTP timestamp.
     pub(crate) time: u32,
-    /// Video gets the marker bit on its last packet and can be retransmitted.
+    /// Video is paced, and gets the marker bit on its last packet.
     pub(crate) video: bool,
     /// Set on video keyframes. Players keep it until the next.
     pub(crate) playout_delay: Option<PlayoutDelay>,
@@ -119,6 +122,9 @@ pub(crate) struct Stream {
     sequence: u64,
     rtx_sequence: u64,
     rtx_buffer: RtxBuffer,
+    /// Kept only for a viewer that may request audio again, or that has had loss.
+    audio: Option<AudioHistory>,
+    redundancy: Redundancy,
     /// A receiver report has arrived, so the viewer knows the SSRC.
     ssrc_known: bool,
     packets: u32,
@@ -137,6 +143,8 @@ impl Stream {
             sequence: sequence.into(),
             rtx_sequence: 1,
             rtx_buffer,
+            audio: None,
+            redundancy: Redundancy::default(),
             ssrc_known: false,
             packets: 0,
             payload_bytes: 0,
@@ -149,9 +157,27 @@ impl Stream {
         self.identity.ssrc
     }
 
-    /// Sends a frame's packets while `budget` is positive, and charges them to it. Returns the
-    /// index of the first unsent packet. `capture_at` is the instant that the RTP timestamp
-    /// corresponds to, or `None` if the timestamp is synthetic.
+    /// Keeps audio from now on, so that it can be sent again.
+    pub(crate) fn keep_audio(&mut self) {
+        self.audio.get_or_insert_default();
+    }
+
+    /// Sets which earlier audio packets go with each new one.
+    pub(crate) fn set_redundancy(&mut self, redundancy: Redundancy) {
+        if !redundancy.is_off() {
+            self.keep_audio();
+        }
+        self.redundancy = redundancy;
+    }
+
+    /// Sets the share of the video's bytes that may be retransmitted.
+    pub(crate) fn set_rtx_ratio(&mut self, ratio: f32) {
+        self.rtx_buffer.set_ratio(ratio);
+    }
+
+    /// Sends a frame; of video, as many packets as `budget` allows, which they are charged to.
+    /// Returns the index of the first unsent packet. `capture_at` is the instant that the RTP
+    /// timestamp corresponds to, or `None` if the timestamp is synthetic.
     pub(crate) fn send(
         &mut self,
         out: &mut Egress<'_>,
@@ -161,36 +187,47 @@ impl Stream {
         now: Instant,
         budget: &mut i64,
     ) -> (usize, Sent) {
-        let payloads = &frame.packets.payloads;
-        let last = payloads.len().saturating_sub(1);
-        let (first, mut sent, mut bytes) = (self.sequence, Sent::default(), 0);
+        self.last = capture_at.map(|capture_at| (frame.time, capture_at)).or(self.last);
+        self.report_at.get_or_insert(now);
         let fields = HeaderFields {
             payload_type: types.media,
             mid: !self.ssrc_known,
             playout_delay: self.identity.extensions.playout_delay.zip(frame.playout_delay),
         };
-        let rtx = types.rtx.filter(|_| self.identity.rtx_ssrc.is_some());
+        if frame.video {
+            return self.send_video(out, frame, fields, types.rtx, now, budget);
+        }
+        // Audio is not paced: it is small and would be delayed behind video.
+        (frame.packets.payloads.len(), self.send_audio(out, frame, fields, types.red, now))
+    }
+
+    fn send_video(
+        &mut self,
+        out: &mut Egress<'_>,
+        frame: &FrameOut<'_>,
+        fields: HeaderFields,
+        rtx: Option<u8>,
+        now: Instant,
+        budget: &mut i64,
+    ) -> (usize, Sent) {
+        let payloads = &frame.packets.payloads;
+        let last = payloads.len().saturating_sub(1);
+        let (first, mut sent, mut bytes) = (self.sequence, Sent::default(), 0);
+        let rtx = rtx.filter(|_| self.identity.rtx_ssrc.is_some());
         // An identical retransmission cannot have a new number.
-        let transport =
-            self.identity.extensions.transport.filter(|_| rtx.is_some() || !frame.video);
+        let transport = self.identity.extensions.transport.filter(|_| rtx.is_some());
         let mut next = frame.from;
         while let Some(payload) = payloads.get(next).filter(|_| *budget > 0) {
-            let header =
-                self.header(fields, frame.time, self.sequence, frame.video && next == last);
-            let header =
-                Header { transport: out.number(transport, payload, !frame.video, now), ..header };
+            let header = self.header(fields, frame.time, self.sequence, next == last);
+            let header = Header { transport: out.number(transport, payload, false, now), ..header };
             sent.add(out.packet(&header, payload, self.sequence));
             *budget -= (payload.len() + OVERHEAD_BYTES) as i64;
             self.sequence += 1;
             bytes += payload.len();
             next += 1;
         }
-        self.packets = self.packets.wrapping_add(sent.packets as u32);
-        self.payload_bytes = self.payload_bytes.wrapping_add(bytes as u32);
-        self.last = capture_at.map(|capture_at| (frame.time, capture_at)).or(self.last);
-        self.report_at.get_or_insert(now);
-        // Audio is not retransmitted: it would arrive too late.
-        if frame.video && next > frame.from {
+        self.count(sent.packets, bytes);
+        if next > frame.from {
             let range = SentRange {
                 first,
                 packets: Arc::clone(frame.packets),
@@ -207,6 +244,63 @@ impl Stream {
         (next, sent)
     }
 
+    /// Sends an audio packet with its redundancy: inside it by RED, or else as earlier packets again.
+    fn send_audio(
+        &mut self,
+        out: &mut Egress<'_>,
+        frame: &FrameOut<'_>,
+        fields: HeaderFields,
+        red: Option<u8>,
+        now: Instant,
+    ) -> Sent {
+        let mut sent = Sent::default();
+        let Some(primary) = frame.packets.payloads.first() else { return sent };
+        let (sequence, time) = (self.sequence, frame.time);
+        let history = self.audio.as_ref().filter(|_| !self.redundancy.is_off());
+        let earlier = history.map(|history| history.fitting(time, primary, &self.redundancy));
+        let earlier = earlier.unwrap_or_default();
+        let red = red.filter(|_| !earlier.is_empty());
+        let blocks = red.map_or(Distances::default(), |_| earlier);
+        let codec = fields.payload_type;
+        let fields = HeaderFields { payload_type: red.unwrap_or(codec), ..fields };
+        let packets = Arc::clone(frame.packets);
+        let mut packet = AudioPacket { packets, time, codec, fields, transport: None, blocks };
+        let payload = history.and_then(|history| history.payload(sequence, &packet));
+        let payload = payload.as_deref().unwrap_or(primary);
+        let transport = out.number(self.identity.extensions.transport, payload, true, now);
+        let header = Header { transport, ..self.header(fields, time, sequence, false) };
+        sent.add(out.packet(&header, payload, sequence));
+        self.count(1, payload.len());
+        self.sequence += 1;
+        packet.transport = transport;
+        if let Some(history) = &mut self.audio {
+            history.record(sequence, packet);
+        }
+        if blocks != earlier {
+            earlier.iter().for_each(|distance| sent += self.repeat_audio(out, sequence - distance));
+        }
+        sent
+    }
+
+    fn repeat_audio(&self, out: &mut Egress<'_>, sequence: u64) -> Sent {
+        let mut sent = Sent::default();
+        let Some(history) = &self.audio else { return sent };
+        let Some(packet) = history.get(sequence) else { return sent };
+        let Some(payload) = history.payload(sequence, packet) else { return sent };
+        let header = self.header(packet.fields, packet.time, sequence, false);
+        sent.add(out.packet(&Header { transport: packet.transport, ..header }, &payload, sequence));
+        if let Some(estimator) = &mut out.estimator {
+            estimator.repeated_audio(payload.len() + OVERHEAD_BYTES);
+        }
+        sent
+    }
+
+    /// Counts packets for the sender report, whose fields wrap.
+    fn count(&mut self, packets: u64, payload_bytes: usize) {
+        self.packets = self.packets.wrapping_add(packets as u32);
+        self.payload_bytes = self.payload_bytes.wrapping_add(payload_bytes as u32);
+    }
+
     /// Retransmits a packet if it is still buffered.
     pub(crate) fn resend(
         &mut self,
@@ -215,6 +309,10 @@ impl Stream {
         now: Instant,
         round_trip: Duration,
     ) -> Sent {
+        if let Some(history) = &mut self.audio {
+            let granted = history.grant(sequence, round_trip);
+            return granted.map(|sequence| self.repeat_audio(out, sequence)).unwrap_or_default();
+        }
         let packet = self.rtx_buffer.take(sequence, now, round_trip);
         packet.map(|packet| self.repeat(out, packet, now)).unwrap_or_default()
     }

@@ -122,6 +122,12 @@ pub(crate) fn with_cname(answer: &str, cname: &str) -> String {
     renamed.collect()
 }
 
+/// Declares an answer's Opus as stereo in both directions (RFC 7587 §6.1). str0m has RED only for
+/// its own Opus, which is mono.
+pub(crate) fn with_stereo(answer: &str) -> String {
+    answer.replace("useinbandfec=1", "useinbandfec=1;stereo=1;sprop-stereo=1")
+}
+
 /// Prepares a publisher's offer so that it is answered with receiving m-lines. Accepting only part
 /// of the offered media would mislead the publisher (RFC 9725 §4.4.3).
 ///

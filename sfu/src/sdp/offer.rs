@@ -330,6 +330,11 @@ impl Offer {
         Ok(Self { attributes, lines, bundled, ufrag, password })
     }
 
+    /// Whether the offerer supports NACK for audio.
+    pub(crate) fn has_audio_nack(&self) -> bool {
+        self.lines.iter().any(|line| line.is(MediaKind::Audio) && line.supports_nack())
+    }
+
     /// The offerer's ICE user name and password.
     pub(crate) fn credentials(&self) -> (&str, &str) {
         (&self.ufrag, &self.password)

@@ -8,6 +8,7 @@
 
 mod client;
 mod layers;
+mod loss;
 mod packets;
 mod play;
 mod publish;

@@ -3,7 +3,8 @@
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
 
-use crate::client::{Client, TIMEOUT, session, sfu, stream, without_rtx};
+use crate::client::viewer::run_for;
+use crate::client::{Client, TIMEOUT, session, sfu, stream, with_audio_repair, without_rtx};
 use headwater_media::MediaKind as Kind;
 use headwater_sfu::{
     CloseReason, IncomingCodec, IncomingFrame, PatchOutcome, PublisherSink, SfuError, SinkClosed,
@@ -239,6 +240,53 @@ async fn lost_packets_are_recovered_by_nack() {
     }
     assert!(publishing.client.lost > 20, "{} packets lost", publishing.client.lost);
     assert!(got >= 95, "{got} of 100 frames arrived");
+}
+
+#[tokio::test]
+async fn a_publishers_lost_audio_is_recovered_from_red() {
+    let server = sfu(|_| {});
+    let mut publishing = Publishing::start(&server, with_audio_repair(true, false), 1).await;
+    let mut got = Vec::new();
+    for i in 0..110 {
+        // Only audio is sent, so that each loss is one of its packets or a report.
+        publishing.client.lose_every = if (5..100).contains(&i) { 5 } else { 0 };
+        let time = MediaTime::new(u64::from(i) * 960, Frequency::FORTY_EIGHT_KHZ);
+        let Publishing { client, mids, .. } = &mut publishing;
+        Publishing::write(&mut client.rtc, mids[0], Codec::Opus, time, vec![0xfc, i, 1]);
+        run_for(client, Duration::from_millis(5)).await;
+    }
+    let Publishing { client, received, .. } = &mut publishing;
+    let has_all = |_: &mut Client| {
+        got.extend(frames(received).iter().map(|frame| frame.data[1]));
+        got.contains(&109)
+    };
+    client.run_until("the last packet", has_all).await;
+    assert!(client.lost > 15, "{} packets lost", client.lost);
+    assert_eq!(got, (0..110).collect::<Vec<u8>>());
+}
+
+#[tokio::test]
+async fn a_publisher_is_asked_for_lost_audio_only_if_it_offers_that() {
+    let server = sfu(|_| {});
+    for (n, nack) in [(1, true), (2, false)] {
+        let config = with_audio_repair(false, nack).enable_raw_packets(true);
+        let mut publishing = Publishing::start(&server, config, n).await;
+        let mut direct = publishing.client.rtc.direct_api();
+        let audio = direct.stream_tx_by_mid(publishing.mids[0], None).unwrap().ssrc();
+        let mut requested = [0, 0];
+        let end = Instant::now() + TIMEOUT;
+        while requested[0] < 20 || (nack && requested[1] == 0) {
+            assert!(Instant::now() < end, "{requested:?} requests for video and audio");
+            publishing.client.lose_every = 4 + publishing.sent % 2;
+            publishing.tick(Codec::H264, publishing.sent == 0, 2_000).await;
+            for event in publishing.client.events.drain(..) {
+                let Event::RawPacket(packet) = event else { continue };
+                let RawPacket::RtcpRx(Rtcp::Nack(request)) = &*packet else { continue };
+                requested[usize::from(request.ssrc == audio)] += 1;
+            }
+        }
+        assert_eq!(requested[1] > 0, nack);
+    }
 }
 
 #[tokio::test]

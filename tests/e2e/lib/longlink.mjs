@@ -4,25 +4,45 @@ import http from 'node:http';
 import net from 'node:net';
 import { once } from 'node:events';
 
-/** A UDP relay to port `target`, from `port` or a free one. `delayMs` and `loss` (0 to 1) apply in each direction. */
-export async function udpLink(target, { delayMs, loss = 0 }, port = 0) {
+/** Tells whether the link loses a packet now: at random, or in outages that last `burstMs` on average. */
+function losses(link) {
+  let [isOut, changesAt] = [true, performance.now()];
+  return () => {
+    const { loss = 0, burstMs = 0 } = link;
+    if (!burstMs || !loss) {
+      changesAt = performance.now();
+      return Math.random() < loss;
+    }
+    while (changesAt <= performance.now()) {
+      isOut = !isOut;
+      changesAt -= Math.log(1 - Math.random()) * (isOut ? burstMs : (burstMs * (1 - loss)) / loss);
+    }
+    return isOut;
+  };
+}
+
+/**
+ * A UDP relay to port `target`, from `port` or a free one. The link's `delayMs`, `loss` (0 to 1) and `burstMs` apply in
+ * each direction, and may be changed.
+ */
+export async function udpLink(target, link, port = 0) {
   const front = dgram.createSocket('udp4');
   const backs = new Map();
   let isOpen = true;
-  const pass = (send) => {
-    if (Math.random() >= loss)
+  const [up, down] = [losses(link), losses(link)].map((isLost) => (send) => {
+    if (!isLost())
       setTimeout(() => {
         if (isOpen) send();
-      }, delayMs);
-  };
+      }, link.delayMs);
+  });
   front.on('message', (data, from) => {
     if (!backs.has(from.port)) {
       backs.set(
         from.port,
-        dgram.createSocket('udp4').on('message', (reply) => pass(() => front.send(reply, from.port, from.address))),
+        dgram.createSocket('udp4').on('message', (reply) => down(() => front.send(reply, from.port, from.address))),
       );
     }
-    pass(() => backs.get(from.port).send(data, target, '127.0.0.1'));
+    up(() => backs.get(from.port).send(data, target, '127.0.0.1'));
   });
   await once(front.bind(port, '127.0.0.1'), 'listening');
   return {

@@ -369,7 +369,6 @@ impl Encoder {
                 let mut encoder = Box::new(opus::Encoder::new(RATE, layout, mode)?);
                 let bits = i32::try_from(bitrate_bps).unwrap_or(i32::MAX);
                 encoder.set_bitrate(opus::Bitrate::Bits(bits))?;
-                encoder.set_inband_fec(true)?;
                 let delay = usize::try_from(encoder.get_lookahead()?).unwrap_or(0);
                 AnyEncoder::Opus { encoder, delay }
             }

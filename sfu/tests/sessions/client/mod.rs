@@ -50,6 +50,14 @@ pub(crate) fn without_rtx() -> RtcConfig {
     config
 }
 
+/// A client whose Opus has RED, NACK, both or neither.
+pub(crate) fn with_audio_repair(red: bool, nack: bool) -> RtcConfig {
+    let mut config = RtcConfig::new().enable_opus(true, red);
+    let opus = config.codec_config().iter_mut().filter(|it| it.spec().codec == Codec::Opus);
+    opus.for_each(|opus| opus.set_fb_nack(nack));
+    config
+}
+
 enum Link {
     Udp(UdpSocket),
     /// A connection and its partly received frame.
