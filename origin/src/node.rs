@@ -322,6 +322,8 @@ impl Node {
             background.spawn(close_hls_on_removal(app.cluster.clone(), hls.clone()));
             let routes = Routes::of(Site::whole(&app, &context, &services), hls);
             if let Some(https) = tls.https {
+                let guest = capabilities.webrtc.share_tls_port(https.address()?.port());
+                let https = https.with_guest(guest);
                 let routes = Arc::new(routes.clone().advertising_http3(tls.http3.is_some()));
                 supervise(
                     &tasks,

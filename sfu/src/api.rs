@@ -14,9 +14,11 @@ use crate::config::{SfuConfig, candidate_addresses};
 use crate::engine::Engine;
 use crate::error::{CloseReason, SfuError};
 use crate::frames::{PlayTracks, PublisherSink};
+use crate::gateway::Gateway;
 use crate::shard::{Answer, Shard};
 use crate::shared::{Shared, TcpSlots};
 use crate::stats::SessionStats;
+use crate::turn::TurnServer;
 use crate::worker::{self, Command, Setup};
 
 /// Capacity of a worker's command queue; further callers wait.
@@ -44,12 +46,14 @@ struct WorkerHandle {
     commands: mpsc::Sender<Command>,
     ended: oneshot::Receiver<()>,
     address: SocketAddr,
+    candidates: Vec<SocketAddr>,
 }
 
 /// The SFU. Dropping it ends all sessions.
 pub struct Sfu {
     shared: Arc<Shared>,
     workers: Vec<WorkerHandle>,
+    gateway: Gateway,
 }
 
 impl Sfu {
@@ -69,10 +73,26 @@ impl Sfu {
         let shared =
             Arc::new(Shared::new(config.workers, config.sessions_max, config.half_open_max));
         let machine = machine_addresses();
-        let workers = (0..config.workers)
+        let workers: Vec<_> = (0..config.workers)
             .map(|index| start_worker(index, &config, &engine, &shared, &machine))
             .collect::<Result<_, _>>()?;
-        Ok(Self { shared, workers })
+        let mut secret = [0; 32];
+        getrandom::fill(&mut secret).map_err(|error| SfuError::Start(error.to_string()))?;
+        let candidates = workers.iter().flat_map(|worker| worker.candidates.iter().copied());
+        let gateway = Gateway {
+            config,
+            shared: Arc::clone(&shared),
+            workers: workers.iter().map(|worker| worker.commands.downgrade()).collect(),
+            turn: TurnServer::new(secret, candidates.collect()),
+        };
+        Ok(Self { shared, workers, gateway })
+    }
+
+    /// The entry for connections that another listener accepts.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn gateway(&self) -> Gateway {
+        self.gateway.clone()
     }
 
     /// Whether a worker has exited with an error. Its sessions are lost, and new sessions assigned
@@ -279,8 +299,13 @@ fn start_worker(
     let (udp, tcp, address) =
         bind(listen, config.tcp).map_err(|source| SfuError::Bind { address: listen, source })?;
     let candidates = candidate_addresses(address, &config.public_addresses, machine);
-    let shard =
-        Shard::new(index, Arc::clone(config), Arc::clone(engine), Arc::clone(shared), candidates);
+    let shard = Shard::new(
+        index,
+        Arc::clone(config),
+        Arc::clone(engine),
+        Arc::clone(shared),
+        candidates.clone(),
+    );
     let (commands, receiver) = mpsc::channel(COMMANDS_MAX);
     let (end, ended) = oneshot::channel();
     let setup = Setup { shard, udp, tcp, commands: receiver };
@@ -295,7 +320,7 @@ fn start_worker(
         .name(format!("webrtc-{index}"))
         .spawn(body)
         .map_err(|error| SfuError::Start(error.to_string()))?;
-    Ok(WorkerHandle { commands, ended, address })
+    Ok(WorkerHandle { commands, ended, address, candidates })
 }
 
 type Bound = (UdpSocket, Option<std::net::TcpListener>, SocketAddr);

@@ -1,5 +1,7 @@
 //! Fuzzing entry points for this crate's parsers of untrusted input. Not a stable API.
 
+use std::time::SystemTime;
+
 use str0m::crypto::dtls::SrtpProfile;
 
 use crate::demux::binding_ufrag;
@@ -7,6 +9,7 @@ use crate::egress::{SrtpKeys, keys};
 use crate::packetize::packetize_any;
 use crate::sdp::{Fragment, Offer, plan_publisher, plan_viewer};
 use crate::ssrc_filter::SsrcFilter;
+use crate::turn::{Action, TurnConnection, TurnServer};
 
 const BYTES_MAX: usize = 64 << 10;
 /// Two keys and two salts (RFC 7714 §12).
@@ -32,11 +35,16 @@ pub fn fragment(text: &str) {
     }
 }
 
-/// Passes a datagram through demultiplexing and the SSRC filter.
+/// Passes a datagram through demultiplexing, the TURN server and the SSRC filter.
 pub fn datagram(bytes: &[u8]) {
     if let Some(ufrag) = binding_ufrag(bytes) {
         assert!(ufrag.len() < bytes.len());
     }
+    let address = ([203, 0, 113, 1], 8189).into();
+    let mut turn =
+        TurnConnection::new(TurnServer::new([1; 32], vec![address]), address, address.ip(), 0);
+    let action = turn.handle(bytes, SystemTime::UNIX_EPOCH);
+    assert!(!matches!(action, Action::Relay(..)) && !turn.is_allocated(), "it has no login");
     let profile = SrtpProfile::AEAD_AES_128_GCM;
     let keys = SrtpKeys { profile, material: vec![1; GCM_MATERIAL_BYTES], active: true };
     let mut ssrc_filter = SsrcFilter::default();

@@ -25,6 +25,7 @@ mod fanout;
 mod frames;
 #[doc(hidden)]
 pub mod fuzz;
+mod gateway;
 mod keyframe_replay;
 mod keyframes;
 mod loss;
@@ -45,6 +46,7 @@ mod shared;
 mod ssrc_filter;
 mod stats;
 mod timeline;
+mod turn;
 mod viewer;
 mod worker;
 
@@ -55,9 +57,13 @@ pub use config::SfuConfig;
 pub use error::{CloseReason, SfuError};
 pub use frames::{IncomingCodec, IncomingFrame, PlayTracks, PublisherSink, SinkClosed, TrackSlot};
 #[doc(hidden)]
+pub use gateway::{Admitted, Gateway};
+#[doc(hidden)]
 pub use metric_help::METRICS;
 pub use sdp::OfferedCodecs;
 pub use shard::Answer;
 #[doc(hidden)]
 pub use shared::TcpSlots;
 pub use stats::{DropReason, SessionKind, SessionStats};
+#[doc(hidden)]
+pub use turn::TurnLogin;

@@ -23,4 +23,12 @@ pub const METRICS: &[(&str, &str)] = &[
         "headwater_webrtc_stray_packets_total",
         "Datagrams without a session, beyond a limit, or that failed authentication.",
     ),
+    (
+        "headwater_webrtc_tcp_connections_total",
+        "TCP connections that reached a session, by path: worker_port, shared_port or turn.",
+    ),
+    (
+        "headwater_webrtc_turn_refused_total",
+        "Requests that the built-in TURN server refused, by reason: login or peer.",
+    ),
 ];

@@ -30,6 +30,14 @@ pub(crate) fn refused(what: &'static str) {
     counter!("headwater_webrtc_refused_total", "limit" => what).increment(1);
 }
 
+pub(crate) fn tcp_connection(path: &'static str) {
+    counter!("headwater_webrtc_tcp_connections_total", "path" => path).increment(1);
+}
+
+pub(crate) fn turn_refused(reason: &'static str) {
+    counter!("headwater_webrtc_turn_refused_total", "reason" => reason).increment(1);
+}
+
 /// Cached handles of a worker's receive counters.
 pub(crate) struct Received {
     packets: Counter,

@@ -331,6 +331,7 @@ impl Shard {
         let (sender, closed) = oneshot::channel();
         let etag = created.peer.etag().to_owned();
         self.ufrags.insert(etag.clone(), key);
+        self.shared.add_ufrag(&etag, self.index);
         self.sessions.insert(session, key);
         let slot = Slot {
             peer: created.peer,
@@ -529,6 +530,7 @@ impl Shard {
         self.half_open.remove(&key);
         for ufrag in &slot.ufrags {
             self.ufrags.remove(ufrag);
+            self.shared.remove_ufrag(ufrag);
         }
         for path in &slot.addresses {
             self.forget(key, *path);
@@ -662,11 +664,14 @@ impl Shard {
         {
             // Keep the previous ufrag: its checks may still be in flight.
             while slot.ufrags.len() > 1 {
-                self.ufrags.remove(&slot.ufrags.remove(0));
+                let oldest = slot.ufrags.remove(0);
+                self.ufrags.remove(&oldest);
+                self.shared.remove_ufrag(&oldest);
             }
             slot.ufrags.push(etag.clone());
             slot.learned = 0;
             self.ufrags.insert(etag.clone(), key);
+            self.shared.add_ufrag(etag, self.index);
         }
         Ok(answer)
     }

@@ -29,6 +29,12 @@ pub struct TcpSlots {
     pub half_open: Box<dyn Send>,
 }
 
+impl TcpSlots {
+    pub(crate) fn unlimited() -> Self {
+        Self { open: Box::new(()), half_open: Box::new(()) }
+    }
+}
+
 type TcpAdmission = Box<dyn Fn(IpAddr) -> Option<TcpSlots> + Send + Sync>;
 
 /// Shared by all workers and the handle.
@@ -46,6 +52,8 @@ pub(crate) struct Shared {
     /// The percentage of its time that viewers may keep a worker busy; 0 is no limit.
     busy_percent_max: AtomicU32,
     table: Mutex<HashMap<SessionId, SessionEntry>>,
+    /// The worker of each session's ICE user names.
+    ufrags: Mutex<HashMap<String, usize>>,
     pub(crate) tcp_admission: OnceLock<TcpAdmission>,
 }
 
@@ -89,15 +97,34 @@ impl Shared {
             measured: (0..workers).map(|_| Mutex::new(Load::IDLE)).collect(),
             busy_percent_max: AtomicU32::new(0),
             table: Mutex::default(),
+            ufrags: Mutex::default(),
         }
     }
 
     /// The slots for a new TCP connection; `None` if it is refused.
     pub(crate) fn admit_tcp(&self, peer: IpAddr) -> Option<TcpSlots> {
-        match self.tcp_admission.get() {
-            Some(admit) => admit(peer),
-            None => Some(TcpSlots { open: Box::new(()), half_open: Box::new(()) }),
+        let Some(admit) = self.tcp_admission.get() else { return Some(TcpSlots::unlimited()) };
+        let slots = admit(peer);
+        if slots.is_none() {
+            crate::metrics::refused("tcp");
         }
+        slots
+    }
+
+    fn ufrags(&self) -> MutexGuard<'_, HashMap<String, usize>> {
+        self.ufrags.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn add_ufrag(&self, ufrag: &str, worker: usize) {
+        self.ufrags().insert(ufrag.to_owned(), worker);
+    }
+
+    pub(crate) fn remove_ufrag(&self, ufrag: &str) {
+        self.ufrags().remove(ufrag);
+    }
+
+    pub(crate) fn worker_of_ufrag(&self, ufrag: &str) -> Option<usize> {
+        self.ufrags().get(ufrag).copied()
     }
 
     fn table(&self) -> MutexGuard<'_, HashMap<SessionId, SessionEntry>> {

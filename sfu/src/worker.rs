@@ -4,7 +4,7 @@
 
 mod joins;
 mod schedstat;
-mod tcp;
+pub(crate) mod tcp;
 mod udp;
 
 use std::cell::RefCell;
@@ -88,6 +88,8 @@ pub(crate) enum Command {
         reason: CloseReason,
         reply: oneshot::Sender<bool>,
     },
+    /// A connection that another listener has accepted.
+    Connection(Box<tcp::Connection>),
 }
 
 /// A worker's start-up resources.
@@ -361,6 +363,9 @@ fn execute(command: Command, context: &Rc<Context>) {
         }
         Command::Close { session, reason, reply } => {
             let _ = reply.send(shard.close(session, reason, now()));
+        }
+        Command::Connection(connection) => {
+            tokio::task::spawn_local(tcp::adopt(*connection, Rc::clone(context)));
         }
     }
 }

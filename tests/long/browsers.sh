@@ -30,6 +30,12 @@ describe 'long badlink' '--seconds=60 --release' '3 min' \
   'SRT over a link with loss and jitter, to a reader behind the node.'
 run_long_badlink() { prepare_e2e && step badlink run_specs badlink; }
 
+describe 'long firewall' --release '3 min' 'WebRTC where only TCP 443 passes, in Chromium and Firefox, and through coturn.'
+run_long_firewall() {
+  step "set up Firefox and coturn" need_apt firefox-esr=firefox-esr certutil=libnss3-tools turnserver=coturn &&
+    prepare_e2e && step firewall run_specs firewall
+}
+
 describe 'long regions-play' '' '3 min' 'Chromium plays from a relay below a relay, over links with delay.'
 run_long_regions_play() { prepare_e2e && step regions-play run_specs regions; }
 

@@ -11,6 +11,7 @@ pub mod cors;
 mod direct;
 mod early_errors;
 pub mod errors;
+pub mod guest;
 pub mod health;
 pub mod http3;
 mod hyper_connection;

@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use super::service::{HttpOptions, Local, Peer, Service};
 use crate::direct::{BodyFiles, Ended};
+use crate::guest::Guest;
 use crate::service::{CloseCause, HEADER_BYTES_MAX, ServerContext, ShutdownSignal};
 use crate::{direct, early_errors, hyper_connection, tls};
 
@@ -59,6 +60,7 @@ pub struct HttpServer {
     options: HttpOptions,
     limits: HttpLimits,
     tls: Option<(Arc<ServerConfig>, Access)>,
+    guest: Option<Arc<dyn Guest>>,
 }
 
 impl HttpServer {
@@ -68,7 +70,7 @@ impl HttpServer {
     /// The address cannot be bound.
     pub fn bind(options: HttpOptions) -> io::Result<Self> {
         let limits = HttpLimits { share: ClientShare::whole(), segment_files: SEGMENT_FILES_MAX };
-        Ok(Self { listener: listen::tcp(options.listen)?, options, limits, tls: None })
+        Ok(Self { listener: listen::tcp(options.listen)?, options, limits, tls: None, guest: None })
     }
 
     #[doc(hidden)]
@@ -82,6 +84,13 @@ impl HttpServer {
     #[must_use]
     pub fn with_tls(self, config: Arc<ServerConfig>, access: Access) -> Self {
         Self { tls: Some((config, access)), ..self }
+    }
+
+    /// Shares the HTTPS port with WebRTC.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_guest(self, guest: Option<Arc<dyn Guest>>) -> Self {
+        Self { guest, ..self }
     }
 
     /// The bound address.
@@ -147,6 +156,7 @@ impl HttpServer {
                 idle: idle.clone(),
                 options: self.options,
                 tls: self.tls.as_ref().map(|(config, _)| Arc::clone(config)),
+                guest: self.guest.clone(),
             };
             slots.insert(peer, idle, tasks.spawn(connection.serve(stream)));
         }
@@ -216,6 +226,7 @@ struct Connection<S> {
     idle: Idle,
     options: HttpOptions,
     tls: Option<Arc<ServerConfig>>,
+    guest: Option<Arc<dyn Guest>>,
 }
 
 impl<S: Service> Connection<S> {
@@ -246,14 +257,15 @@ impl<S: Service> Connection<S> {
 
     async fn serve_tls(&self, config: Arc<ServerConfig>, stream: TcpStream) -> CloseCause {
         let local = stream.local_addr().map(Local).ok();
-        let handshake =
-            tokio::time::timeout(self.options.header_timeout, tls::accept(config, stream));
+        let handshake = tls::accept(config, stream, self.guest.as_deref());
+        let handshake = tokio::time::timeout(self.options.header_timeout, handshake);
         let handshake = tokio::select! {
             handshake = handshake => handshake,
             () = self.shutdown.begun() => return CloseCause::Normal,
         };
         match handshake {
-            Ok(Ok(stream)) => {
+            Ok(Ok(None)) => CloseCause::Normal,
+            Ok(Ok(Some(stream))) => {
                 hyper_connection::serve(
                     stream,
                     Bytes::new(),

@@ -1,5 +1,6 @@
 //! Binds the listeners for HTTPS, HTTP/3 and RTMPS, and keeps their certificates current.
 
+use headwater_http::guest::TURN_PROTOCOL;
 use headwater_http::http3::Http3Server;
 use std::sync::Arc;
 
@@ -62,7 +63,8 @@ impl TlsListeners {
                 );
                 tls.http3 = Some(http3.with_context(|| cannot_listen("http.tls", listen))?);
             }
-            let protocols: [&[u8]; 4] = [b"h2", b"http/1.1", b"http/1.0", ACME_PROTOCOL];
+            let protocols: [&[u8]; 5] =
+                [b"h2", b"http/1.1", b"http/1.0", ACME_PROTOCOL, TURN_PROTOCOL];
             tls.https =
                 Some(https.with_tls(certificates.server_config(&protocols)?, app.access.clone()));
         }

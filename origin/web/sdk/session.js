@@ -9,12 +9,6 @@ const QUERY_TIMEOUT_MS = 3000;
 const LAYERS = 'urn:ietf:params:whep:ext:core:layer';
 
 /**
- * STUN and TURN servers from the last answer, reused by later sessions.
- * @type {RTCIceServer[]}
- */
-let iceServers = [];
-
-/**
  * The links of one relation in a `Link` header: each a URL and a getter for its parameters.
  * @param {string | null} link
  * @param {string} relation
@@ -81,7 +75,6 @@ export class Session {
   /** @param {RTCPeerConnection} pc with its transceivers added before `open` */
   constructor(pc) {
     this.#pc = pc;
-    if (iceServers.length > 0) pc.setConfiguration({ ...pc.getConfiguration(), iceServers });
     pc.addEventListener('connectionstatechange', () => {
       this.reached ||= pc.connectionState === 'connected';
     });
@@ -100,40 +93,42 @@ export class Session {
    */
   async open(endpoint, signal, waitMs = 0) {
     const pc = this.#pc;
-    let response = await this.#offer(endpoint, signal, waitMs);
-    const offered = iceServersOf(response.headers.get('link'));
-    if (JSON.stringify(offered) !== JSON.stringify(iceServers) && !this.#ended) {
-      // ICE servers arrive only with an answer, so using them takes a second offer.
-      iceServers = offered;
-      pc.setConfiguration({ ...pc.getConfiguration(), iceServers });
-      await this.#delete();
-      this.#candidates = [];
-      response = await this.#offer(endpoint, signal, waitMs, { iceRestart: true });
-    }
-    const sdp = await response.text();
+    const offer = withAudioOptions((await pc.createOffer()).sdp ?? '');
+    const response = await this.#post(endpoint, offer, signal, waitMs);
+    const answer = await response.text();
     if (this.#ended) {
       this.#delete();
       return;
     }
-    await pc.setRemoteDescription({ type: 'answer', sdp });
-    this.#trickle();
+    // The local description starts the gathering of candidates, so it is set once the servers are known.
+    this.#useServers(iceServersOf(response.headers.get('link')));
+    await pc.setLocalDescription({ type: 'offer', sdp: offer });
+    await pc.setRemoteDescription({ type: 'answer', sdp: answer });
+  }
+
+  /** @param {RTCIceServer[]} servers */
+  #useServers(servers) {
+    if (servers.length === 0) return;
+    const configuration = this.#pc.getConfiguration();
+    try {
+      this.#pc.setConfiguration({ ...configuration, iceServers: [...(configuration.iceServers ?? []), ...servers] });
+    } catch (error) {
+      console.warn('the node names an ICE server that this browser refuses:', messageOf(error));
+    }
   }
 
   /**
    * @param {string} endpoint
+   * @param {string} offer
    * @param {AbortSignal} signal
    * @param {number} waitMs
-   * @param {RTCOfferOptions} options
    */
-  async #offer(endpoint, signal, waitMs, options = {}) {
-    const pc = this.#pc;
-    const { type, sdp } = await pc.createOffer(options);
-    await pc.setLocalDescription({ type, sdp: withAudioOptions(sdp ?? '') });
+  async #post(endpoint, offer, signal, waitMs) {
     const limit = AbortSignal.timeout(ANSWER_TIMEOUT_MS + waitMs);
     const response = await request(endpoint, {
       method: 'POST',
       headers: { 'content-type': 'application/sdp', accept: 'application/sdp' },
-      body: pc.localDescription?.sdp,
+      body: offer,
       signal: signal ? firstOf([signal, limit]) : limit,
     });
     const location = response.headers.get('location');

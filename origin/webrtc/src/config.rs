@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use headwater_access::Secret;
 use headwater_config::{Findings, Listener, Schema, Tree, all_interfaces, section};
 
 use crate::ice::IceServer;
@@ -19,11 +20,19 @@ section! {
         /// (NAT, containers). Empty: the interfaces' addresses.
         public_addresses: Vec<IpAddr> = Vec::new();
         /// STUN and TURN servers advertised to clients: "stun:HOST:PORT" or "turn:HOST:PORT USER
-        /// CREDENTIAL". The node itself needs none.
+        /// CREDENTIAL". With `turn_secret`, leave the last two out. The node itself needs none.
         ice_servers: Vec<IceServer> = Vec::new();
         /// Worker threads, each with its own port. More serve more viewers, up to the number of
         /// cores. 0: one per core.
         workers: u32 = 0, in (0, 256);
+    }
+    {
+        /// Whether the port of [http.tls] also takes WebRTC, as ICE over TCP and as TURN over TLS, for
+        /// viewers and publishers whose network lets nothing else through.
+        share_tls_port: bool = true;
+        /// The secret from which the TURN servers in `ice_servers` without a password get one that
+        /// expires after a day: coturn's `static-auth-secret`.
+        turn_secret: Option<Secret> = None;
     }
 }
 
@@ -51,6 +60,17 @@ fn check(config: &Tree, findings: &mut Findings) {
             && !webrtc.public_addresses.iter().all(IpAddr::is_loopback),
         "webrtc.listen",
         "is a loopback address, which clients cannot reach at webrtc.public_addresses",
+    );
+    let needs_secret = webrtc.ice_servers.iter().any(IceServer::needs_login);
+    findings.error_if(
+        needs_secret && webrtc.turn_secret.is_none(),
+        "webrtc.ice_servers",
+        "has a TURN server without a password: add USER and CREDENTIAL, or set webrtc.turn_secret",
+    );
+    findings.warn_if(
+        !needs_secret && webrtc.turn_secret.is_some(),
+        "webrtc.turn_secret",
+        "is unused: webrtc.ice_servers has no TURN server without a password",
     );
     if !webrtc.enabled {
         return;

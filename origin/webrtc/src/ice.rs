@@ -3,8 +3,9 @@
 use std::fmt;
 
 use headwater_config::Item;
+use headwater_sfu::TurnLogin;
 
-/// A STUN or TURN server: a URI, followed for TURN by a user name and a credential, separated by
+/// A STUN or TURN server: a URI. For TURN, a user name and a credential may follow, separated by
 /// spaces: `turn:turn.example.org:3478?transport=udp alice secret`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct IceServer {
@@ -23,13 +24,30 @@ impl IceServer {
             return None;
         }
         let login = match (words.next(), words.next(), words.next()) {
-            (None, None, None) if !turn => None,
+            (None, None, None) => None,
             (Some(user), Some(credential), None) if turn => {
                 Some((user.to_owned(), credential.to_owned()))
             }
             _ => return None,
         };
         text.chars().all(|c| plain(c) || c == ' ').then_some(Self { uri, login })
+    }
+
+    pub(crate) fn with_login(uri: String, login: TurnLogin) -> Self {
+        Self { uri, login: Some((login.username, login.password)) }
+    }
+
+    /// Whether it is a TURN server without a login.
+    pub(crate) fn needs_login(&self) -> bool {
+        self.uri.starts_with("turn") && self.login.is_none()
+    }
+
+    /// The server as it is announced: with `login` if it needs one.
+    pub(crate) fn or_login(&self, login: Option<&TurnLogin>) -> Self {
+        match login.filter(|_| self.needs_login()) {
+            Some(login) => Self::with_login(self.uri.clone(), login.clone()),
+            None => self.clone(),
+        }
     }
 
     /// The value of the `Link` header (RFC 9725 §4.5).
@@ -76,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn servers_become_links_and_a_turn_server_needs_a_login() {
+    fn servers_become_links_with_their_logins() {
         let text = "stun:a.example:1, turn:b.example?transport=udp me pass";
         let servers = Vec::<IceServer>::read(Input::Text(text)).unwrap();
         let links: Vec<_> = servers.iter().map(IceServer::link).collect();
@@ -85,7 +103,7 @@ mod tests {
         assert_eq!(links, ["<stun:a.example:1>; rel=\"ice-server\"", turn]);
         assert!(!format!("{servers:?}").contains("pass"));
         for bad in
-            ["turn:a", "http://a", "stun:", "stun:a b", "stun:a\"", "turn:a b c d", "stun:\u{e9}"]
+            ["turn:a b", "http://a", "stun:", "stun:a b", "stun:a\"", "turn:a b c d", "stun:\u{e9}"]
         {
             assert!(Vec::<IceServer>::read(Input::Text(bad)).is_none(), "{bad}");
         }

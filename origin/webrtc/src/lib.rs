@@ -14,17 +14,22 @@ mod reply;
 mod sessions;
 mod signalling;
 mod tcp_slots;
+mod tls_port;
 mod whep;
 mod whip;
 
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, SystemTime};
 
 use axum::Router;
 use axum::body::Body;
 use axum::response::Response;
 use headwater_context::meeting::{CurrentSfu, StartObserver};
 use headwater_context::{Capability, Context};
+use headwater_http::guest::Guest;
+use headwater_sfu::TurnLogin;
+use http::Uri;
 use http::request::Parts;
 
 pub use self::config::{SCHEMA, WebRtc, WebRtcSection};
@@ -32,6 +37,7 @@ pub use self::ice::IceServer;
 pub use self::metric_help::METRICS;
 pub use self::sessions::WebRtcSessions;
 pub use self::tcp_slots::TcpLimit;
+use self::tls_port::TlsPort;
 
 /// The WHIP and WHEP endpoints of a node.
 pub struct WebRtcService {
@@ -40,6 +46,7 @@ pub struct WebRtcService {
     sfu: CurrentSfu,
     sessions: WebRtcSessions,
     observer: Option<Arc<dyn StartObserver>>,
+    tls_port: OnceLock<Arc<TlsPort>>,
 }
 
 impl WebRtcService {
@@ -50,7 +57,35 @@ impl WebRtcService {
         observer: Option<Arc<dyn StartObserver>>,
     ) -> Arc<Self> {
         let config = context.startup.section::<WebRtcSection>().into_owned();
-        Arc::new(Self { context: Arc::clone(context), config, sfu, sessions, observer })
+        let (context, tls_port) = (Arc::clone(context), OnceLock::new());
+        Arc::new(Self { context, config, sfu, sessions, observer, tls_port })
+    }
+
+    /// Announces WebRTC on the HTTPS listener's `port`, and returns what takes its connections. `None`
+    /// if that is turned off.
+    pub fn share_tls_port(&self, port: u16) -> Option<Arc<dyn Guest>> {
+        let gateway = (self.sfu)().filter(|_| self.config.share_tls_port)?.gateway();
+        let mut urls = self.context.startup.cluster.http.iter().map(|url| url.as_str());
+        let own_url = urls.find(|url| url.starts_with("https:"));
+        let own_url = own_url.and_then(|url| url.parse::<Uri>().ok());
+        let shared = self.tls_port.get_or_init(|| Arc::new(TlsPort { gateway, port, own_url }));
+        Some(shared.clone())
+    }
+
+    fn has_ice_servers(&self) -> bool {
+        !self.config.ice_servers.is_empty() || self.tls_port.get().is_some()
+    }
+
+    /// The STUN and TURN servers for an authorized client, with logins for `user`.
+    fn ice_servers(&self, request: &Parts, user: &str) -> Vec<IceServer> {
+        // Other servers go by the system's clock.
+        let clock = &self.context.clock;
+        let micros = clock.now().plus_micros(clock.off_by()).micros();
+        let now = SystemTime::UNIX_EPOCH + Duration::from_micros(micros.max(0).cast_unsigned());
+        let secret = self.config.turn_secret.as_ref();
+        let login = secret.map(|secret| TurnLogin::new(secret.0.as_bytes(), user, now));
+        let listed = self.config.ice_servers.iter().map(|server| server.or_login(login.as_ref()));
+        listed.chain(self.tls_port.get().and_then(|port| port.turn_server(request, user))).collect()
     }
 
     /// Answers at `/{stream}/whip` and `/{stream}/whep`, which no router can match. `None` for other paths.

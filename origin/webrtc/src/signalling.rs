@@ -19,11 +19,13 @@ use headwater_access::{AccessRequest, Action, Nearness, Refusal};
 use headwater_live::sessions::{Dismissal, Role, SessionInfo};
 use headwater_media::{SessionId, StreamName};
 use headwater_sfu::{CloseReason, PatchOutcome, Sfu, SfuError};
-use http::header::{CONTENT_ENCODING, CONTENT_TYPE, ETAG, HeaderValue, IF_MATCH};
+use http::header::{
+    ACCESS_CONTROL_REQUEST_METHOD, CONTENT_ENCODING, CONTENT_TYPE, ETAG, HeaderValue, IF_MATCH,
+};
 use http::request::Parts;
 use http::{HeaderMap, Method, StatusCode, Uri};
 
-use crate::{WebRtcService, events, layer_requests, reply, whep, whip};
+use crate::{IceServer, WebRtcService, events, layer_requests, reply, tls_port, whep, whip};
 use headwater_http::params::PathParam;
 use headwater_http::{Local, Peer};
 
@@ -159,10 +161,12 @@ impl Request {
                     let accept = Some((reply::ACCEPT_POST, SDP));
                     let response = reply::options(ENDPOINT_METHODS, accept);
                     // TURN credentials are only for authorized clients (RFC 9725 §4.6).
-                    let servers = &self.service.config.ice_servers;
-                    let is_allowed = !servers.is_empty() && self.context.access.authorize(&self.question(&stream)).await.is_ok();
-                    let visible = if is_allowed { &servers[..] } else { &[] };
-                    reply::with_servers(response, visible)
+                    let is_preflight = self.parts.headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD);
+                    let is_allowed = !is_preflight
+                        && self.service.has_ice_servers()
+                        && self.context.access.authorize(&self.question(&stream)).await.is_ok();
+                    let servers = if is_allowed { self.ice_servers() } else { Vec::new() };
+                    reply::with_servers(response, &servers)
                 }
                 Method::POST => self.offer(&stream, body).await.inspect_err(|problem| {
                     // Encoders show at most the status code, so log the reason.
@@ -298,16 +302,29 @@ impl Request {
         etag: &str,
     ) -> Result<Response, Problem> {
         let location = format!("/{}/{stream}/-/{session}", self.protocol.name());
-        let servers = &self.service.config.ice_servers;
         let extensions = match self.protocol {
             Protocol::Whip => Vec::new(),
             Protocol::Whep => vec![events::link(&location), layer_requests::link(&location)],
         };
-        reply::created(&location, self.prefer_local_address(sdp), etag, servers, &extensions)
+        reply::created(&location, self.with_candidates(sdp), etag, &self.ice_servers(), &extensions)
     }
 
-    /// Puts the address that the client connected to first among the candidates of an answer or ICE
-    /// restart fragment.
+    /// A TURN server's quota for a user then applies to each client's address.
+    fn ice_servers(&self) -> Vec<IceServer> {
+        let user = self.client().ip().to_string().replace(':', "-");
+        self.service.ice_servers(&self.parts, &user)
+    }
+
+    /// Completes the candidates of an answer or ICE restart fragment for this client.
+    fn with_candidates(&self, answer: String) -> String {
+        let answer = self.prefer_local_address(answer);
+        match self.service.tls_port.get() {
+            Some(shared) => tls_port::add_candidates(&answer, shared.address(&self.parts).1),
+            None => answer,
+        }
+    }
+
+    /// Puts the address that the client connected to first among the candidates.
     fn prefer_local_address(&self, answer: String) -> String {
         let Some(Local(here)) = self.parts.extensions.get::<Local>() else { return answer };
         let here = here.ip().to_canonical();
@@ -376,7 +393,7 @@ impl Request {
             PatchOutcome::Restarted { fragment, etag } => {
                 let headers =
                     [(CONTENT_TYPE, reply::FRAGMENT_VALUE), (ETAG, reply::quoted(&etag)?)];
-                Ok((headers, self.prefer_local_address(fragment)).into_response())
+                Ok((headers, self.with_candidates(fragment)).into_response())
             }
         }
     }

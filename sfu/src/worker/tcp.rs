@@ -4,13 +4,12 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap};
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::time::Duration;
 
 use socket2::SockRef;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
@@ -22,7 +21,7 @@ use crate::shared::TcpSlots;
 use crate::stats::DropReason;
 
 /// A connection is closed if a write takes longer than this.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Grace period before a silent connection may be evicted. A real peer sends its first frame right
 /// after connecting.
 const FIRST_FRAME_GRACE: Duration = Duration::from_secs(1);
@@ -36,6 +35,21 @@ const SEND_BUFFER_BYTES: usize = 128 << 10;
 const WRITE_FRAMES_MAX: usize = 64;
 /// Time allowed for flushing the queue when a connection closes.
 const LINGER: Duration = Duration::from_secs(1);
+
+/// A connection whose first frame has been read.
+pub(crate) struct Connection {
+    pub(crate) transport: Transport,
+    pub(crate) first: Vec<u8>,
+    pub(crate) peer: SocketAddr,
+    pub(crate) local: IpAddr,
+    pub(crate) slots: TcpSlots,
+}
+
+pub(crate) enum Transport {
+    Tcp(std::net::TcpStream),
+    /// From the TURN server.
+    Pipe(DuplexStream),
+}
 
 /// A worker's connections, by peer address.
 #[derive(Default)]
@@ -66,15 +80,13 @@ struct HalfOpen {
 impl Connections {
     /// Queues a frame. Returns false if it was dropped because the peer is too far behind.
     pub(super) fn send(&self, to: SocketAddr, frame: &[u8]) -> bool {
-        let Ok(size) = u16::try_from(frame.len()) else { return true };
         let writers = self.writers.borrow();
         let Some(writer) = writers.get(&to) else { return true };
         let now = Instant::now();
         let is_behind =
             writer.blocked_since.get().is_some_and(|since| now >= since + QUEUE_DELAY_MAX);
-        let framed = || size.to_be_bytes().into_iter().chain(frame.iter().copied()).collect();
         let full = (is_behind && is_media(frame))
-            || matches!(writer.queue.try_send((now, framed())), Err(TrySendError::Full(_)));
+            || matches!(writer.queue.try_send((now, framed(frame))), Err(TrySendError::Full(_)));
         if full {
             metrics::dropped(DropReason::SocketFull, 1);
         }
@@ -105,6 +117,11 @@ impl Connections {
     }
 }
 
+/// A frame with its length, which is far below 64 KiB.
+pub(crate) fn framed(frame: &[u8]) -> Vec<u8> {
+    [&(frame.len() as u16).to_be_bytes(), frame].concat()
+}
+
 /// Whether a frame is RTP or RTCP rather than STUN or DTLS (RFC 7983 §7).
 fn is_media(frame: &[u8]) -> bool {
     matches!(frame.first(), Some(128..=191))
@@ -122,9 +139,7 @@ pub(super) async fn accept(listener: TcpListener, context: Rc<Context>) {
                 continue;
             }
         };
-        let peer = unmapped(peer);
-        let Some(held) = context.shard.borrow().shared.admit_tcp(peer.ip()) else {
-            metrics::refused("tcp");
+        let Some(held) = context.shard.borrow().shared.admit_tcp(unmapped(peer).ip()) else {
             continue;
         };
         let connections = &context.connections;
@@ -132,51 +147,87 @@ pub(super) async fn accept(listener: TcpListener, context: Rc<Context>) {
             metrics::refused("tcp_half_open");
             continue;
         };
-        let context = Rc::clone(&context);
-        tokio::task::spawn_local(async move { serve(stream, peer, held, slot, &context).await });
+        tokio::task::spawn_local(identify(stream, held, slot, Rc::clone(&context)));
+    }
+}
+
+/// Sets a socket up for media. Returns the peer's address and the local one.
+pub(crate) fn prepare(stream: &TcpStream) -> io::Result<(SocketAddr, IpAddr)> {
+    stream.set_nodelay(true)?;
+    let (peer, local) = (unmapped(stream.peer_addr()?), unmapped(stream.local_addr()?));
+    if let Err(error) = SockRef::from(stream).set_send_buffer_size(SEND_BUFFER_BYTES) {
+        tracing::debug!(%peer, %error, "cannot set the send buffer size");
+    }
+    Ok((peer, local.ip()))
+}
+
+/// Waits for the first frame of a connection to the worker's own port, then serves it.
+async fn identify(
+    mut stream: TcpStream,
+    slots: TcpSlots,
+    (number, evicted): (u64, oneshot::Receiver<()>),
+    context: Rc<Context>,
+) {
+    let first = read_frame(&mut stream, context.config.tcp_frame_bytes_max);
+    let first = tokio::select! {
+        first = tokio::time::timeout(context.config.handshake_timeout, first) => first.ok(),
+        _ = evicted => None,
+    };
+    context.connections.half_open.borrow_mut().remove(&number);
+    let (Some(Ok(first)), Ok(addresses)) = (first, prepare(&stream)) else {
+        return metrics::stray("tcp_without_session", 1);
+    };
+    serve(stream.into_split(), &first, addresses, slots, "worker_port", &context).await;
+}
+
+/// Serves a connection that another listener has accepted.
+pub(super) async fn adopt(connection: Connection, context: Rc<Context>) {
+    let Connection { transport, first, peer, local, slots } = connection;
+    match transport {
+        Transport::Pipe(pipe) => {
+            serve(tokio::io::split(pipe), &first, (peer, local), slots, "turn", &context).await;
+        }
+        Transport::Tcp(stream) => match TcpStream::from_std(stream) {
+            Ok(stream) => {
+                let halves = stream.into_split();
+                serve(halves, &first, (peer, local), slots, "shared_port", &context).await;
+            }
+            Err(error) => tracing::warn!(%error, "cannot take a TCP connection over"),
+        },
     }
 }
 
 async fn serve(
-    stream: TcpStream,
-    peer: SocketAddr,
+    (mut reader, writer): (impl AsyncRead + Unpin, impl AsyncWrite + Unpin + 'static),
+    first: &[u8],
+    (peer, local): (SocketAddr, IpAddr),
     held: TcpSlots,
-    (number, evicted): (u64, oneshot::Receiver<()>),
-    context: &Rc<Context>,
+    path: &'static str,
+    context: &Context,
 ) {
     let connections = &context.connections;
-    let Some(local) = stream.local_addr().ok().filter(|_| stream.set_nodelay(true).is_ok()) else {
-        connections.half_open.borrow_mut().remove(&number);
+    // One address may connect to two of the node's ports, but it names only one connection here.
+    if connections.writers.borrow().contains_key(&peer) {
         return;
-    };
-    let local = unmapped(local);
-    if let Err(error) = SockRef::from(&stream).set_send_buffer_size(SEND_BUFFER_BYTES) {
-        tracing::debug!(%peer, %error, "cannot set the send buffer size");
     }
-    let (mut reader, writer) = stream.into_split();
     let (sender, queue) = mpsc::channel(context.config.tcp_queue_frames.max(1));
     let blocked_since = BlockedSince::default();
     let entry = Writer { queue: sender, blocked_since: Rc::clone(&blocked_since) };
     connections.writers.borrow_mut().insert(peer, entry);
     let mut writing =
         tokio::task::spawn_local(write_frames(writer, queue, blocked_since, WRITE_TIMEOUT));
-
-    let first = read_frame(&mut reader, context.config.tcp_frame_bytes_max);
-    let first = tokio::time::timeout(context.config.handshake_timeout, first);
-    let matched = tokio::select! {
-        first = first => matches!(first, Ok(Ok(frame)) if context.tcp_frame(peer, local.ip(), &frame)),
-        _ = evicted => false,
-    };
-    connections.half_open.borrow_mut().remove(&number);
     drop(held.half_open);
-    if matched {
-        let reading =
-            tokio::task::spawn_local(read_frames(reader, peer, local, Rc::clone(context)));
-        let stop_reading = reading.abort_handle();
+    if context.tcp_frame(peer, local, first) {
+        metrics::tcp_connection(path);
+        let reading = async {
+            while let Ok(frame) = read_frame(&mut reader, context.config.tcp_frame_bytes_max).await
+                && context.tcp_frame(peer, local, &frame)
+            {}
+        };
+        // Whichever half finishes first ends the other.
         tokio::select! {
-            // Whichever half finishes first ends the other.
-            _ = reading => {}
-            _ = &mut writing => stop_reading.abort(),
+            () = reading => {}
+            _ = &mut writing => {}
         }
     } else {
         metrics::stray("tcp_without_session", 1);
@@ -189,20 +240,10 @@ async fn serve(
     drop(held.open);
 }
 
-async fn read_frames(
-    mut reader: OwnedReadHalf,
-    peer: SocketAddr,
-    local: SocketAddr,
-    context: Rc<Context>,
-) {
-    while let Ok(frame) = read_frame(&mut reader, context.config.tcp_frame_bytes_max).await {
-        if !context.tcp_frame(peer, local.ip(), &frame) {
-            break;
-        }
-    }
-}
-
-async fn read_frame(reader: &mut OwnedReadHalf, bytes_max: usize) -> io::Result<Vec<u8>> {
+pub(crate) async fn read_frame(
+    reader: &mut (impl AsyncRead + Unpin),
+    bytes_max: usize,
+) -> io::Result<Vec<u8>> {
     let size = usize::from(reader.read_u16().await?);
     if size > bytes_max {
         return Err(io::Error::from(io::ErrorKind::InvalidData));
@@ -213,7 +254,7 @@ async fn read_frame(reader: &mut OwnedReadHalf, bytes_max: usize) -> io::Result<
 }
 
 async fn write_frames(
-    mut writer: OwnedWriteHalf,
+    mut writer: impl AsyncWrite + Unpin,
     mut queue: mpsc::Receiver<Queued>,
     blocked_since: BlockedSince,
     write_timeout: Duration,

@@ -7,6 +7,7 @@
 )]
 
 mod client;
+mod gateway;
 mod layers;
 mod loss;
 mod packets;

@@ -87,13 +87,13 @@ export function narrowDown(first, last, kbps, queueMs = 300) {
   return { restore: () => tc('qdisc del dev lo root') };
 }
 
-/** Drops the packets that the nftables expression `match` selects, until `restore` is called. */
-export function deadLink(match = 'meta l4proto udp') {
+/** Drops the packets that one of the nftables expressions selects, until `restore` is called. */
+export function deadLink(match = 'meta l4proto udp', ...more) {
   const table = `inet ${TABLE}_dead`;
   nft(
     `add table ${table}`,
     `add chain ${table} in { type filter hook input priority 0; }`,
-    `add rule ${table} in ${match} drop`,
+    ...[match, ...more].map((one) => `add rule ${table} in ${one} drop`),
   );
   return { restore: () => nft(`delete table ${table}`) };
 }

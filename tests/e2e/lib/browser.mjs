@@ -34,15 +34,14 @@ const FLAGS = [
 ];
 
 /**
- * With `nice`, the browser runs at a lower priority than the node and the publishers. With `quic`, it uses HTTP/3 for
- * `quic.host` (with port) and trusts the key whose SHA-256 hash is `quic.spki` (Base64).
+ * With `nice`, the browser runs at a lower priority than the node and the publishers. It trusts the key whose SHA-256
+ * hash is `spki` (Base64), and uses HTTP/3 for the host and port `quic`.
  */
-export async function launch({ nice = false, quic = null } = {}) {
+export async function launch({ nice = false, quic = null, spki = null, flags = [] } = {}) {
   const executablePath = nice ? path.join(import.meta.dirname, 'chromium-nice') : '/usr/bin/chromium';
-  const quicFlags = quic
-    ? ['--enable-quic', `--origin-to-force-quic-on=${quic.host}`, `--ignore-certificate-errors-spki-list=${quic.spki}`]
-    : ['--disable-quic'];
-  return chromium.launch({ executablePath, headless: true, args: [...FLAGS, ...quicFlags] });
+  const quicFlags = quic ? ['--enable-quic', `--origin-to-force-quic-on=${quic}`] : ['--disable-quic'];
+  const trustFlags = spki ? [`--ignore-certificate-errors-spki-list=${spki}`] : [];
+  return chromium.launch({ executablePath, headless: true, args: [...FLAGS, ...quicFlags, ...trustFlags, ...flags] });
 }
 
 /** Runs in the page: `playerOf('whep')` is the player page's first player, and `playerOf('hls')` its last. */

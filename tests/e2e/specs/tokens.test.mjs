@@ -1,12 +1,10 @@
 // The built-in pages on a node with access control: tokens in their address, the overview's sign-in, and HTTP/3.
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
-import { X509Certificate, createHash, createHmac } from 'node:crypto';
-import fs from 'node:fs';
-import os from 'node:os';
+import { createHmac } from 'node:crypto';
 import path from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { launch, open, read, waitForFrames } from '../lib/browser.mjs';
+import { certificateFor } from '../lib/certificate.mjs';
 import { publishPattern, useFixture } from '../lib/fixture.mjs';
 import { ports } from '../lib/node.mjs';
 import { checkScreen } from '../lib/screens.mjs';
@@ -31,32 +29,7 @@ function sign(claims, seconds = WEEK_S) {
 }
 const viewerToken = (seconds) => sign({ play: [STREAM] }, seconds);
 
-const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'headwater-e2e-tls-'));
-after(() => fs.rmSync(folder, { recursive: true, force: true }));
-const [certificate, key] = ['cert.pem', 'key.pem'].map((name) => path.join(folder, name));
-execFileSync(
-  'openssl',
-  [
-    'req',
-    '-x509',
-    '-newkey',
-    'ec',
-    '-pkeyopt',
-    'ec_paramgen_curve:P-256',
-    '-nodes',
-    '-days',
-    '2',
-    '-subj',
-    '/CN=127.0.0.1',
-    '-addext',
-    'subjectAltName=IP:127.0.0.1',
-    '-keyout',
-    key,
-    '-out',
-    certificate,
-  ],
-  { stdio: 'pipe' },
-);
+const tls = certificateFor('127.0.0.1');
 const tlsHost = `127.0.0.1:${await ports()}`;
 
 const fixture = useFixture('tokens', {
@@ -64,8 +37,7 @@ const fixture = useFixture('tokens', {
     HEADWATER_AUTH__KEYS: `[{id="k",secret="${SECRET}"}]`,
     HEADWATER_AUTH__USERS: `[{name="ops",password="${PASSWORD}",admin=true}]`,
     HEADWATER_HTTP__TLS__LISTEN: tlsHost,
-    HEADWATER_HTTP__TLS__CERTIFICATE: certificate,
-    HEADWATER_HTTP__TLS__KEY: key,
+    ...tls.env,
     HEADWATER_HTTP__TLS__HTTP3: 'true',
   },
 });
@@ -197,11 +169,7 @@ test('an operator signs in to the overview from elsewhere', async () => {
 
 test('LL-HLS plays over HTTP/3', async (t) => {
   await publish();
-  const { publicKey } = new X509Certificate(fs.readFileSync(certificate));
-  const spki = createHash('sha256')
-    .update(publicKey.export({ type: 'spki', format: 'der' }))
-    .digest('base64');
-  const browser = await launch({ quic: { host: tlsHost, spki } });
+  const browser = await launch({ quic: tlsHost, spki: tls.spki });
   t.after(() => browser.close());
   const page = await open(browser, 'tokens-h3', `https://${tlsHost}/play/${STREAM}?whep=0&token=${viewerToken()}`);
   await waitForFrames(page, 'hls', { frames: 10 });

@@ -52,6 +52,7 @@ fn every_secret_can_come_from_a_variable_or_a_file() {
         ("[cluster]\njoin_token = @", &token),
         ("[srt]\npassphrase = @", LONG),
         ("[webrtc]\nice_servers = [@]", "turn:a.test user hidden"),
+        ("[webrtc]\nice_servers = ['turn:a.test']\nturn_secret = @", LONG),
         ("[telemetry]\nheaders = [@]", "api-key: hidden"),
         ("[telemetry]\nheaders = @", "api-key: hidden\nother: hidden"),
         ("[telemetry.headers]\napi-key = @", LONG),
