@@ -58,6 +58,10 @@ impl Pacer {
         self.limit = limit.map(|limit| limit.max(1));
     }
 
+    pub(crate) fn is_limited(&self) -> bool {
+        self.limit.is_some()
+    }
+
     /// Whether a retransmission may be sent now, ahead of queued video.
     pub(crate) fn allows_resend(&self) -> bool {
         self.limit.is_none_or(|limit| self.budget > -((limit * RESEND_MS / 1_000) as i64))

@@ -103,6 +103,15 @@ impl RtxBuffer {
         while self.packets > self.packets_max && self.drop_oldest() {}
     }
 
+    /// Charges a second copy of a retransmission, if that leaves half of the budget for first ones.
+    pub(crate) fn charge_copy(&mut self, bytes: u64) -> bool {
+        let has_budget = self.budget > BUDGET_MAX_BYTES / 2;
+        if has_budget {
+            self.budget -= bytes.cast_signed();
+        }
+        has_budget
+    }
+
     pub(crate) fn clear(&mut self) {
         while self.drop_oldest() {}
     }
@@ -231,7 +240,10 @@ mod tests {
         let taken = |rtx_buffer: &mut RtxBuffer, tries: usize| {
             (0..tries).filter(|_| rtx_buffer.take(2, now, Duration::ZERO).is_some()).count()
         };
-        assert_eq!(taken(&mut rtx_buffer, 10_000), 263, "the initial budget");
+        assert!(rtx_buffer.charge_copy(1_000));
+        assert_eq!(taken(&mut rtx_buffer, 140), 140);
+        assert!(!rtx_buffer.charge_copy(1_000), "second copies get only half of it");
+        assert_eq!(taken(&mut rtx_buffer, 10_000), 122, "the rest of the initial budget");
         assert_eq!(taken(&mut rtx_buffer, 10), 0);
         rtx_buffer.record(range(4, 4, now), 50_000);
         assert!((4..=6).contains(&taken(&mut rtx_buffer, 100)), "then a tenth of what is sent");

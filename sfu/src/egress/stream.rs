@@ -27,6 +27,9 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// more than the report.
 const REPORT_SLACK: Duration = Duration::from_millis(100);
 
+/// A loss is noticed with the next frame, so its first request arrives within a round trip and this.
+const FIRST_REQUEST_SLACK: Duration = Duration::from_millis(60);
+
 /// A track's payload type, and those of RTX and RED if negotiated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PayloadTypes {
@@ -301,20 +304,29 @@ impl Stream {
         self.payload_bytes = self.payload_bytes.wrapping_add(payload_bytes as u32);
     }
 
-    /// Retransmits a packet if it is still buffered.
+    /// Retransmits a packet if it is still buffered. After a lost request or retransmission, little
+    /// time is left for a further one, so video is sent twice if the link `has_room`.
     pub(crate) fn resend(
         &mut self,
         out: &mut Egress<'_>,
         sequence: u16,
         now: Instant,
         round_trip: Duration,
+        has_room: bool,
     ) -> Sent {
         if let Some(history) = &mut self.audio {
             let granted = history.grant(sequence, round_trip);
             return granted.map(|sequence| self.repeat_audio(out, sequence)).unwrap_or_default();
         }
-        let packet = self.rtx_buffer.take(sequence, now, round_trip);
-        packet.map(|packet| self.repeat(out, packet, now)).unwrap_or_default()
+        let Some(packet) = self.rtx_buffer.take(sequence, now, round_trip) else {
+            return Sent::default();
+        };
+        let is_late = now > packet.0.at + round_trip + FIRST_REQUEST_SLACK;
+        let mut sent = self.repeat(out, &packet, now);
+        if is_late && has_room && self.rtx_buffer.charge_copy(sent.bytes) {
+            sent += self.repeat(out, &packet, now);
+        }
+        sent
     }
 
     /// Retransmits nothing that was sent so far: a keyframe follows.
@@ -328,7 +340,7 @@ impl Stream {
             .rtx_buffer
             .padding()
             .filter(|(range, ..)| matches!(range.mode, Retransmission::Rtx { .. }));
-        packet.map(|packet| self.repeat(out, packet, now)).unwrap_or_default()
+        packet.map(|packet| self.repeat(out, &packet, now)).unwrap_or_default()
     }
 
     /// Whether the viewer's feedback on this stream can be used, and the link be probed.
@@ -339,7 +351,7 @@ impl Stream {
     fn repeat(
         &mut self,
         out: &mut Egress<'_>,
-        (range, index, original): (SentRange, usize, u64),
+        &(ref range, index, original): &(SentRange, usize, u64),
         now: Instant,
     ) -> Sent {
         let mut sent = Sent::default();

@@ -78,6 +78,15 @@ function audioCounts(page, type, counter) {
   return until(`the audio has ${counter}`, async () => (await statsOf(page, type)).audio[counter] > 0);
 }
 
+/** The mean size of the next audio packets. */
+async function audioPacketSize(page) {
+  const audio = async () => (await statsOf(page, 'inbound-rtp')).audio;
+  const first = await until('audio arrives', audio);
+  await until('more audio arrives', async () => (await audio()).packetsReceived >= first.packetsReceived + 25);
+  const last = await audio();
+  return (last.bytesReceived - first.bytesReceived) / (last.packetsReceived - first.packetsReceived);
+}
+
 for (const { loss, burstMs = 0, goal } of LINKS) {
   const name = `${loss * 100}${burstMs ? '-bursts' : ''}`;
   const lossy = `${loss * 100} % loss${burstMs ? ' in bursts' : ''}`;
@@ -91,11 +100,10 @@ for (const { loss, burstMs = 0, goal } of LINKS) {
     const proxy = await viewerLink(fixture.node, link);
     t.after(proxy.stop);
     const page = await play(t, `loss-down-${name}`, proxy.url, stream);
-    assert.equal((await statsOf(page, 'inbound-rtp')).audio.fecPacketsReceived, 0, 'a clean link gets no RED');
+    const plain = await audioPacketSize(page);
     Object.assign(link, { loss, burstMs });
     await watch(`loss-down-${name}`, page, goal);
-    // Chromium counts the blocks of RED among these.
-    await audioCounts(page, 'inbound-rtp', 'fecPacketsReceived');
+    await until('audio packets also carry earlier ones', async () => (await audioPacketSize(page)) > 1.5 * plain);
     await audioCounts(page, 'inbound-rtp', 'nackCount');
   });
 
