@@ -20,7 +20,7 @@ use super::record::RecordFile;
 use crate::app::App;
 use crate::ownership::StreamsHolder;
 
-/// How long ended playlists are still served: with parts of 200 ms a player reloads several times.
+/// How long ended playlists are still served: a player reloads several times.
 const ENDED_PLAYLIST_LINGER: Duration = Duration::from_millis(1_500);
 
 /// WHEP viewers connect to another node before they leave this one; they check every two seconds

@@ -13,7 +13,7 @@ const short = useFixture('latency-100', { env: { HEADWATER_HLS__PART_TARGET: '10
 /** Goal at the median. It can be zero because the node asks players to render at once, and the loop does not. */
 const WHEP_OVER_FLOOR_MS = 0;
 /** Goal for each part duration, at the 95th percentile of all frames of all starts. */
-const HLS_P95_MS = { 200: 800, 100: 600 };
+const HLS_P95_MS = { 135: 700, 100: 600 };
 
 test('WHEP stays near the browser’s own floor', async () => {
   const floor = await measureFloor(fixture);
@@ -26,7 +26,7 @@ test('WHEP stays near the browser’s own floor', async () => {
 });
 
 for (const [parts, at] of [
-  [200, fixture],
+  [135, fixture],
   [100, short],
 ]) {
   test(`HTTP with parts of ${parts} ms is measured beside hls.js, which it beats on an idle machine`, async (t) => {

@@ -10,7 +10,7 @@ use headwater_tests::timing::with_slack;
 const STREAM: &str = "live/cam";
 /// The relays' indices, after the origins'.
 const RELAYS: std::ops::Range<usize> = 3..5;
-/// Maximum stall when a parent dies: 300 ms to detect the silence, plus one 200 ms part.
+/// Maximum stall when a parent dies: 300 ms to detect the silence, plus 200 ms for the next part.
 const STALL_MAX: Duration = Duration::from_millis(500);
 
 /// The index of the parent that a relay last logged.

@@ -14,7 +14,7 @@ use crate::{STREAM, Scenario};
 /// Frame interval of the clip.
 const FRAME: Duration = Duration::from_micros(33_333);
 /// `[hls] part_target`.
-const PART: Duration = Duration::from_millis(200);
+const PART: Duration = Duration::from_millis(135);
 /// Maximum stall downstream of a killed gateway, beyond the part duration.
 const STALL_MAX: Duration = Duration::from_millis(500);
 /// Extra observation time, so that a stall is recorded in full.
@@ -84,7 +84,7 @@ async fn killed_gateways() {
         let now = Instant::now();
         let name = |index: usize| scenario.fleet.specs[index].name;
         for index in children.iter().copied() {
-            // Parts normally arrive every 200 ms; only the excess is a stall.
+            // Only what exceeds the normal interval between parts is a stall.
             let stall = scenario.recorder.stall(index, killed, now);
             let freeze = stall.saturating_sub(PART);
             println!(

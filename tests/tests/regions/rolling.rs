@@ -9,7 +9,7 @@ use headwater_tests::timing::with_slack;
 
 use crate::Scenario;
 
-/// Maximum interval between parts, normally 200 ms. A relay keeps pulling from its old parent until
+/// Maximum interval between parts, normally 133 ms. A relay keeps pulling from its old parent until
 /// the new one delivers.
 const SILENCE_MAX: Duration = Duration::from_millis(400);
 /// Time for a restart to take effect on the tree.

@@ -17,8 +17,8 @@ use tokio::task::JoinHandle;
 const GAP_MAX: Duration = Duration::from_secs(9);
 /// Frame rate of the clips.
 const FRAME_RATE: f64 = 30.0;
-/// Parts per second: `[hls] part_target` is 200 ms.
-const PART_RATE: f64 = 5.0;
+/// Parts per second: `[hls] part_target` gives four frames each.
+const PART_RATE: f64 = 7.5;
 
 /// WHEP viewers of one stream.
 pub(crate) struct WhepViewers {

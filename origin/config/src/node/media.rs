@@ -49,8 +49,9 @@ section! {
     /// Low-latency HLS.
     HlsSection ["hls"]
     as Hls {
-        /// Maximum part duration. Shorter lowers latency and causes more requests.
-        part_target: Duration = ms(200), in (ms(50), secs(2));
+        /// Maximum part duration. Shorter lowers latency and causes more requests. hls.js needs it
+        /// longer than the round trip to its server.
+        part_target: Duration = ms(135), in (ms(50), secs(2));
         /// Audio renditions: "aac", "opus" or "both". A codec that the publisher does not send is
         /// transcoded on demand. Players that cannot switch codecs do not play "both".
         audio: HlsAudio = HlsAudio::Aac;

@@ -2,6 +2,7 @@
 //! the other renditions.
 
 use std::fmt::Write as _;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use headwater_media::AdBreak;
@@ -16,11 +17,16 @@ pub const FIRST_LINE: &str = "#EXTM3U\n";
 const HOLD_BACK_PARTS: i64 = 3;
 /// Maximum difference between the part targets of renditions, caused by rounding to whole frames.
 const PART_STEP_MICROS: i64 = 50_000;
+/// The part targets that the default of 135 ms gives: four frames at 30 fps, three at 25, six of audio.
+const DEFAULT_PARTS_MICROS: RangeInclusive<i64> = 100_001..=135_000;
 
 /// `PART-HOLD-BACK` for the longest `part_target` of a stream. Rounded up, because
 /// `EXT-X-SERVER-CONTROL` must be identical in all its playlists (RFC 8216bis, 6.2.4).
 #[must_use]
 pub fn hold_back_micros(part_target: i64) -> i64 {
+    if DEFAULT_PARTS_MICROS.contains(&part_target) {
+        return HOLD_BACK_PARTS * DEFAULT_PARTS_MICROS.end();
+    }
     let steps = (part_target + PART_STEP_MICROS - 1) / PART_STEP_MICROS;
     HOLD_BACK_PARTS * steps * PART_STEP_MICROS
 }

@@ -290,12 +290,13 @@ impl Timeline {
         }
     }
 
-    /// Whether a frame can be stretched while its part still ends up at least 85 % full.
-    fn can_stretch(&self, frame: i64, room: i64) -> bool {
+    /// A frame's duration stretched by 8 %, if there is room. Its part then holds one frame fewer, so
+    /// a short part needs more to end up 85 % full.
+    fn stretched(&self, frame: i64, room: i64) -> Option<i64> {
         let (frame, longer) = (frame.max(1), frame + frame * 8 / 100);
         let target = i64::from(self.plan.target_ticks);
-        let most = target - room + longer + (room - longer) / frame * frame;
-        longer <= room && most.saturating_mul(100) >= target.saturating_mul(85)
+        let others = target - room + (room - longer) / frame * frame;
+        (longer <= room).then(|| longer.max((target * 85 + 99) / 100 - others))
     }
 
     /// The cadence's duration, plus whole frames that the publisher skipped if the part has room,
@@ -312,10 +313,9 @@ impl Timeline {
             let missing = lag.saturating_add(frame / 10) / frame.max(1);
             let fits = (room / frame.max(1)).max(1) - 1;
             frame * (1 + missing.min(fits))
-        } else if self.kind == MediaKind::Audio && lag > frame / 2 && self.can_stretch(frame, room)
-        {
+        } else if self.kind == MediaKind::Audio && lag > frame / 2 {
             // A slow audio clock, not a lost packet.
-            frame + frame * 8 / 100
+            self.stretched(frame, room).unwrap_or(frame)
         } else if lag < -2 * frame {
             (frame / 2).max(1)
         } else if lag < -frame / 2 {
@@ -332,6 +332,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::ingest::IngestOptions;
 
     fn timeline(kind: MediaKind, num: u32, den: u32) -> Timeline {
         let target = Duration::from_millis(200);
@@ -438,7 +439,7 @@ mod tests {
     /// AAC at 48 kHz.
     fn aac_timeline() -> Timeline {
         let rate = ClockRate::new(48_000).unwrap();
-        let plan = PartPlan::for_cadence(1_024, 1, rate, Duration::from_millis(200));
+        let plan = PartPlan::for_cadence(1_024, 1, rate, IngestOptions::default().part_target);
         let cadence = Cadence { num: 1_024, den: 1, standard: true };
         Timeline::new(MediaKind::Audio, rate, cadence, plan)
     }

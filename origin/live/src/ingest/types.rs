@@ -9,7 +9,7 @@ use thiserror::Error;
 /// Settings for all publishers of a node.
 #[derive(Clone, Debug)]
 pub struct IngestOptions {
-    /// Target duration of a part (`[hls] part_target`, 200 ms). Shorter parts mean lower latency
+    /// Target duration of a part (`[hls] part_target`, 135 ms). Shorter parts mean lower latency
     /// and more requests.
     pub part_target: Duration,
     /// Interval of keyframe requests, for publishers that support them, and the group duration of
@@ -26,7 +26,7 @@ pub struct IngestOptions {
 impl Default for IngestOptions {
     fn default() -> Self {
         Self {
-            part_target: Duration::from_millis(200),
+            part_target: Duration::from_millis(135),
             keyframe_interval: Duration::from_secs(2),
             max_group: Duration::from_secs(10),
             publisher_bitrate_bps: 100_000_000,

@@ -23,8 +23,9 @@ const SLACK_SAMPLES: i64 = RATE as i64 / 100;
 /// Deviation at which audio is stretched slightly, so that clock drift never causes a gap. Browsers
 /// drift by a few seconds per day.
 const DRIFT_SAMPLES: i64 = SLACK_SAMPLES / 2;
-/// A larger change between two frames is a jump, not drift.
-const DRIFT_STEP_SAMPLES: u64 = 96;
+/// A larger change between two frames is a jump, not drift. The ingest follows a slow clock in
+/// steps of up to 7 ms.
+const DRIFT_STEP_SAMPLES: u64 = 336;
 /// Stretch by at most 1 %, which is inaudible.
 const STRETCH_DIVISOR: i64 = 100;
 

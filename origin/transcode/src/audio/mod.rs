@@ -47,7 +47,7 @@ impl Default for AudioOptions {
     fn default() -> Self {
         Self {
             linger: Duration::from_secs(30),
-            part_target: Duration::from_millis(200),
+            part_target: Duration::from_millis(135),
             bitrate_bps: 128_000,
             bridges_max: 256,
         }
