@@ -89,9 +89,6 @@ class Vlc {
   }
 }
 
-/** Limits of players that `docs/play.md` documents. They do not count as failures. */
-export const LIMITS = { vlc: 'stops when the publisher leaves: it fetches gaps, which have no media' };
-
 const FILTERS = {
   video: /showinfo.* n: *\d+ .* s:(\d+x\d+)/,
   audio: /ashowinfo.* n: *\d+ /,
@@ -106,7 +103,7 @@ export const PLAYERS = {
     IN_BROWSERS.map((player) => [
       player,
       async (name, { node, browser, players }, stream) => {
-        const setup = player === 'hls.js' ? 'hls.js (tuned)' : player;
+        const setup = player === 'hls.js' && stream.endsWith('-larger') ? 'hls.js (tuned)' : player;
         const page = await openPlayer(browser, players, setup);
         await page.evaluate(
           ([which, url]) => {

@@ -5,7 +5,7 @@ import { startNode } from '../e2e/lib/node.mjs';
 import { selected } from '../e2e/lib/options.mjs';
 import { servePlayers } from '../e2e/lib/players.mjs';
 import { runRow } from './cells.mjs';
-import { LIMITS, PLAYERS } from './players.mjs';
+import { PLAYERS } from './players.mjs';
 import { PUBLISHERS } from './publishers.mjs';
 
 const [publishers, players, sizes] = selected(Object.keys(PUBLISHERS), Object.keys(PLAYERS), ['same', 'other']);
@@ -29,7 +29,6 @@ for (const publisher of publishers) {
       const cell = cells.find((one) => one.player === player);
       if (!cell) return '-';
       if (cell.began.ok && cell.returned.ok) return 'yes';
-      if (cell.began.ok && LIMITS[player]) return 'known limit';
       const what = cell.began.ok ? `after the reconnect: ${cell.returned.why}` : `at the start: ${cell.began.why}`;
       faults.push(`${row}, ${player}: ${what}`);
       return cell.began.ok ? 'stops' : 'no';
@@ -45,6 +44,5 @@ await fixture.node.stop();
 console.log(`\n| publisher returns with | ${players.join(' | ')} |`);
 console.log(`|${' --- |'.repeat(players.length + 1)}`);
 for (const row of rows) console.log(`| ${row.join(' | ')} |`);
-for (const [player, limit] of Object.entries(LIMITS)) console.log(`\n${player}: ${limit}`);
 console.log(`\n${faults.join('\n')}`);
 process.exit(faults.length ? 1 : 0);

@@ -264,6 +264,23 @@ fn head(
     Ok(w.freeze())
 }
 
+/// A fragment without samples, which fits any track at any time.
+#[must_use]
+pub fn empty_fragment() -> Bytes {
+    // VLC looks 32 bytes ahead at each box, and takes a shorter rest for the end of the stream.
+    const PADDING_BYTES: usize = 32;
+    let mut w = BytesMut::new();
+    w.boxed(b"moof", |w| {
+        w.full(b"mfhd", 0, 0, |w| w.put_u32(0));
+        w.boxed(b"traf", |w| {
+            w.full(b"tfhd", 0, TFHD_DEFAULT_BASE_IS_MOOF, |w| w.put_u32(TRACK_ID));
+            w.full(b"trun", 0, 0, |w| w.put_u32(0));
+        });
+    });
+    w.boxed(b"mdat", |w| w.put_bytes(0, PADDING_BYTES));
+    w.freeze()
+}
+
 fn track_fragment_header(w: &mut BytesMut, columns: &Columns) {
     let mut flags = TFHD_DEFAULT_BASE_IS_MOOF | TFHD_DEFAULT_FLAGS;
     if columns.default_duration.is_some() {

@@ -23,6 +23,8 @@ use thiserror::Error;
 use crate::codec::CodecError;
 use crate::time::ClockRate;
 
+#[doc(hidden)]
+pub use fragment::empty_fragment;
 pub use fragment::{Fragment, decode_time, fragment};
 pub use init::init_section;
 pub use movie::Movie;

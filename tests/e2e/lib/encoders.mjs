@@ -89,17 +89,27 @@ export function publishSrt(name, node, stream, { host = '127.0.0.1', ...options 
   ]);
 }
 
-/** An RTMP stream name has two parts: application and key. `more` holds further ffmpeg options, such as `-an`. */
-export function publishRtmp(name, node, stream, { host = '127.0.0.1', more = [], ...options } = {}) {
+/**
+ * An RTMP stream name has two parts: application and key. `more` holds further ffmpeg options, such as `-an`. Another
+ * server at `alsoToPort` gets the same frames.
+ */
+export function publishRtmp(name, node, stream, { host = '127.0.0.1', more = [], alsoToPort, ...options } = {}) {
+  const [url, other] = [node.ports.rtmp, alsoToPort].map((port) => `rtmp://${host}:${port}/${stream}`);
+  const both = ['-map', '0', '-map', '1', '-flags', '+global_header', '-f', 'tee', `[f=flv]${url}|[f=flv]${other}`];
   return new Program(name, FFMPEG, [
     ...source(options),
     ...video(options),
     ...aac,
     ...more,
-    '-f',
-    'flv',
-    `rtmp://${host}:${node.ports.rtmp}/${stream}`,
+    ...(alsoToPort ? both : ['-f', 'flv', url]),
   ]);
+}
+
+/** Loops a file's video by RTMP, which leaves the CPU to the transcoder and the player. */
+export function publishFile(name, node, stream, file) {
+  const input = `-nostdin -loglevel warning -re -stream_loop -1 -i ${file} -re -f lavfi -i sine=r=48000`;
+  const output = `-c:v copy -c:a aac -aac_coder fast -b:a 96k -ac 2 -f flv rtmp://127.0.0.1:${node.ports.rtmp}/${stream}`;
+  return new Program(name, FFMPEG, `${input} ${output}`.split(' '));
 }
 
 export function publishWhip(name, node, stream, options = {}) {

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { runRow } from '../../matrix/cells.mjs';
-import { LIMITS, PLAYERS } from '../../matrix/players.mjs';
+import { PLAYERS } from '../../matrix/players.mjs';
 import { PUBLISHERS } from '../../matrix/publishers.mjs';
 import { servePlayers } from '../lib/players.mjs';
 import { useFixture } from '../lib/fixture.mjs';
@@ -39,7 +39,7 @@ test('players continue when their publisher reconnects', { concurrency: ROWS_AT_
       t.test(`${publisher} to ${players.join(' and ')}${options ? ', at another size' : ''}`, async () => {
         for (const { player, began, returned } of await runRow(fixture, publisher, players, options)) {
           assert.ok(began.ok, `${player}: ${began.why}`);
-          assert.ok(returned.ok || LIMITS[player], `${player} after the reconnect: ${returned.why}`);
+          assert.ok(returned.ok, `${player} after the reconnect: ${returned.why}`);
         }
       }),
     ),

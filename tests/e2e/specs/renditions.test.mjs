@@ -5,11 +5,10 @@ import path from 'node:path';
 import { after, before, test } from 'node:test';
 import { assertAdapts, assertShare } from '../lib/adaptation.mjs';
 import { open, waitForFrames } from '../lib/browser.mjs';
-import { publishAs } from '../lib/encoders.mjs';
+import { publishAs, publishFile } from '../lib/encoders.mjs';
 import { playAll, useFixture } from '../lib/fixture.mjs';
 import { STRICT } from '../lib/options.mjs';
 import { openPlayer, servePlayers } from '../lib/players.mjs';
-import { Program } from '../lib/processes.mjs';
 import { startRelays } from '../lib/relays.mjs';
 import { ffmpeg, scratchFolder } from '../lib/services.mjs';
 import { summary } from '../lib/starts.mjs';
@@ -38,11 +37,8 @@ after(async () => {
 
 const publish = (stream, codec, options) =>
   fixture.keep(publishAs(`renditions-${stream.replace('/', '-')}`, fixture.node, stream, codec, options));
-/** Loops a file, which leaves the CPU to the transcoder and the player. */
 function publishForLadder(t, stream) {
-  const input = `-nostdin -loglevel warning -re -stream_loop -1 -i ${ladderSource} -re -f lavfi -i sine=r=48000`;
-  const output = `-c:v copy -c:a aac -aac_coder fast -b:a 96k -ac 2 -f flv rtmp://127.0.0.1:${fixture.node.ports.rtmp}/${stream}`;
-  const encoder = new Program(`renditions-${stream.replace('/', '-')}`, 'ffmpeg', `${input} ${output}`.split(' '));
+  const encoder = publishFile(`renditions-${stream.replace('/', '-')}`, fixture.node, stream, ladderSource);
   t.after(() => encoder.kill());
   return encoder;
 }

@@ -184,7 +184,8 @@ async fn renditions_are_listed_from_the_start_and_run_only_while_they_are_played
     let variants: Vec<_> = multivariant.lines().filter(|line| !line.starts_with('#')).collect();
     assert_eq!(
         variants,
-        ["-/video/index.m3u8", "-/video-144p/index.m3u8", "-/video-96p/index.m3u8"]
+        ["-/video-96p/index.m3u8", "-/video/index.m3u8", "-/video-144p/index.m3u8"],
+        "players start with the first"
     );
     assert_eq!(multivariant.matches("AUDIO=\"aac\"").count(), 3, "{multivariant}");
     assert_eq!(

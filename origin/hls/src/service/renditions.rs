@@ -8,7 +8,7 @@ use headwater_media::{BroadcastState, PlannedRendition, RenditionRequest};
 use super::readiness::is_active;
 use crate::packager::StreamRenditions;
 use crate::packager::manifest::{PROMISED_MICROS, UPDATE_MICROS};
-use crate::packager::multivariant::Entry;
+use crate::packager::multivariant::{Entry, Labelled};
 
 /// How far behind the live edge a player is that sends blocking playlist requests. The less a
 /// rendition must catch up, the sooner such a player can switch to it.
@@ -55,4 +55,14 @@ pub(super) fn entries(stream: &StreamRenditions) -> Vec<Entry> {
             && (broadcast.state() != BroadcastState::Ended || broadcast.track(&plan.name).is_some())
     };
     broadcast.renditions().iter().filter(can_play).map(entry).collect()
+}
+
+/// Players start with the first variant, before they know their link. hls.js loads all of it from the
+/// last keyframe on before it shows a frame or chooses again.
+pub(super) fn put_lowest_first(stream: &StreamRenditions, entries: &mut [Labelled]) {
+    let is_transcoded =
+        |entry: &Labelled| stream.broadcast().rendition(entry.name.as_str()).is_some();
+    if let Some(lowest) = entries.iter().rposition(is_transcoded) {
+        entries[..=lowest].rotate_right(1);
+    }
 }

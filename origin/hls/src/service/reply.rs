@@ -4,6 +4,7 @@ use std::sync::OnceLock;
 
 use bytes::Bytes;
 use headwater_media::MediaKind;
+use headwater_media::fmp4::empty_fragment;
 use http::header::{
     ACCEPT_RANGES, ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_HEADERS,
     ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_EXPOSE_HEADERS,
@@ -202,10 +203,10 @@ pub(super) fn pass_holds() -> Reply {
     reply
 }
 
-/// An empty segment, for players that do not know `EXT-X-GAP`. GStreamer's `playbin` repeats a
-/// request that gets 404 until the gap has left the playlist, and may deadlock meanwhile.
+/// A segment without samples, for players that do not know `EXT-X-GAP`. GStreamer's `playbin` repeats
+/// a request that gets 404 until the gap has left the playlist, and VLC takes no bytes for the end.
 pub(super) fn gap() -> Reply {
-    let mut reply = Reply::plain(StatusCode::OK, Rope::default());
+    let mut reply = Reply::plain(StatusCode::OK, empty_fragment().into());
     reply.push_header(CONTENT_TYPE, media_type(MediaKind::Video));
     reply.push_header(CACHE_CONTROL, CACHE_NEVER);
     reply

@@ -431,7 +431,8 @@ impl HlsService {
         target: &Target,
         parts: RequestParts<'_>,
     ) -> Result<Reply, Problem> {
-        let entries = self.entries(stream).await?;
+        let mut entries = self.entries(stream).await?;
+        renditions::put_lowest_first(stream, &mut entries);
         let text = multivariant::render_labelled(
             &entries,
             self.options.audio,
