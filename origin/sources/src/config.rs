@@ -13,7 +13,7 @@ use crate::remote_url::{RemoteProtocol, RemoteUrl};
 section! {
     /// Publishers that stand by.
     Backups ["ingest"] {
-        /// How long a publisher may be silent before one that stands by takes over, at its next keyframe.
+        /// How long a publisher may be silent before one that stands by takes over, at a keyframe.
         backup_after: Duration = Duration::from_millis(300), in (Duration::from_millis(100), secs(60));
         /// How long the main publisher must be back before it takes over from the backup. "0s": it
         /// stands by until it is needed, or the API switches.

@@ -55,14 +55,17 @@ test('a backup takes over whenever the main encoder dies, without a discontinuit
     '0',
     'a second backup is refused',
   );
-  const pages = await Promise.all(
-    ['webrtc', 'http'].map((protocol) =>
-      openSite(fixture, `backup-${protocol}`, { src: `${node.url}/live/show`, protocol }),
-    ),
-  );
+  const play = (protocol) => openSite(fixture, `backup-${protocol}`, { src: `${node.url}/live/show`, protocol });
+  const pages = await Promise.all(['webrtc', 'http'].map(play));
   for (const page of pages) await waitForFrames(page, 'whep', { frames: 60 });
   const freezes = [[], []];
   for (let kill = 0; kill < KILLS; kill += 1) {
+    if (STRICT && kill > 0) {
+      // After a freeze a player keeps a reserve, which would hide the next one.
+      await pages[1].context().close();
+      pages[1] = await play('http');
+      await waitForFrames(pages[1], 'whep', { frames: 60 });
+    }
     await sleep(1500 + Math.random() * 500);
     const since = Date.now();
     // A frozen encoder keeps its connection.
@@ -88,7 +91,7 @@ test('a backup takes over whenever the main encoder dies, without a discontinuit
     assert.doesNotMatch(await downloadText(`${node.url}/hls/live/show/-/video/index.m3u8`), /#EXT-X-DISCONTINUITY\n/);
   }
   report('backup-freezes', { webrtc: freezes[0], http: freezes[1] });
-  if (STRICT) assert.ok(Math.max(...freezes.flat()) < 1000, `${freezes}`);
+  if (STRICT) assert.ok(Math.max(...freezes[0]) < 1000 && Math.max(...freezes[1]) < 700, `${freezes}`);
   const overview = await open(fixture.browser, 'backup-overview', second.url);
   await overview.getByText('backup standing by').waitFor();
   await overview.screenshot({ path: `${OUT}/backup.png` });

@@ -10,7 +10,7 @@ use headwater_live::ingest::{PlacedCue, Publisher, PushError, RawFrame, TrackId}
 use headwater_live::streams::TRANSCODED_TRACKS;
 use headwater_media::bus::{Cursor, Item, Start};
 use headwater_media::{
-    Broadcast, ClockRate, Codec, Frame, GroupSeq, MediaTime, Track, TrackConfig,
+    Broadcast, ClockRate, Codec, Frame, GroupSeq, MediaTime, Track, TrackConfig, WallTime,
 };
 use tokio::sync::mpsc;
 
@@ -47,11 +47,15 @@ struct Input {
 }
 
 impl Input {
-    fn next(&mut self) -> Option<(Frame, Arc<TrackConfig>)> {
+    /// A frame, with its arrival and its configuration.
+    fn next(&mut self) -> Option<(Frame, Option<WallTime>, Arc<TrackConfig>)> {
         loop {
             match self.cursor.try_next()? {
                 Item::Group { group, .. } => self.config = Some(Arc::clone(&group.header().config)),
-                Item::Frame(entry) => return entry.frame().cloned().zip(self.config.clone()),
+                Item::Frame(entry) => {
+                    let arrival = entry.slot()?.arrived();
+                    return Some((entry.frame()?.clone(), arrival, self.config.clone()?));
+                }
                 Item::GroupEnd(_) => {}
                 Item::End => return None,
             }
@@ -82,12 +86,10 @@ pub(super) async fn forward(
         }
         let mut frames = Vec::new();
         for (index, input) in inputs.iter_mut().enumerate() {
-            frames.extend(
-                std::iter::from_fn(|| input.next()).map(|(frame, config)| (index, frame, config)),
-            );
+            frames.extend(std::iter::from_fn(|| input.next()).map(|next| (index, next)));
         }
-        frames.sort_by_key(|(_, frame, _)| frame.dts.micros());
-        for (index, frame, config) in frames {
+        frames.sort_by_key(|(_, (frame, ..))| frame.dts.micros());
+        for (index, (frame, arrival, config)) in frames {
             let input = &mut inputs[index];
             if input
                 .configured
@@ -103,8 +105,9 @@ pub(super) async fn forward(
                 capture: None,
                 payload: frame.payload,
             };
+            // The first frames have waited, and are dated as they came.
             publisher
-                .push(input.id, raw, clock.now())
+                .push_received(input.id, raw, arrival.unwrap_or(clock.now()), clock.now())
                 .or_else(|error| if error.is_fatal() { Err(error) } else { Ok(()) })?;
         }
         while let Ok(PlacedCue { cue, at, .. }) = cues.try_recv() {

@@ -184,7 +184,9 @@ impl Switch {
                     standby.role == IngestRole::Backup && Some(standby.session) == publisher
                 });
             let group = self.newest_keyframe();
-            let is_fresh = keyframe.age(group) < KEYFRAME_AGE_MAX && group != stale;
+            // One that came during the silence repeats nothing that viewers have seen.
+            let age_max = silence.min(keys.backup_after + TICK).max(KEYFRAME_AGE_MAX);
+            let is_fresh = keyframe.age(group) < age_max && group != stale;
             if publisher.is_none() || is_silent || is_wanted || hands_back {
                 match group.filter(|_| is_fresh) {
                     Some(group) => return Some((group, publisher.is_some())),
