@@ -185,6 +185,12 @@ impl Sfu {
         self.shared.set_target_latency(session, target);
     }
 
+    /// Holds back the media of a viewer that has not connected yet, or lets it start with the next
+    /// frame. It does not stop a viewer that plays.
+    pub fn set_standby(&self, session: SessionId, is_standby: bool) {
+        self.shared.set_standby(session, is_standby);
+    }
+
     /// For [`Self::thin`].
     pub(crate) async fn set_keyframes_only(
         &self,

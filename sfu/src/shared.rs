@@ -313,6 +313,12 @@ impl Shared {
         }
     }
 
+    pub(crate) fn set_standby(&self, session: SessionId, is_standby: bool) {
+        if let Some(session) = self.table().get(&session) {
+            session.counters.is_standby.store(is_standby, Ordering::Relaxed);
+        }
+    }
+
     pub(crate) fn bandwidth(&self, session: SessionId) -> Option<Bandwidth> {
         self.table().get(&session).map(|s| Bandwidth::new(Arc::clone(&s.counters)))
     }

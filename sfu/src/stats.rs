@@ -1,6 +1,6 @@
 //! Per-session counters, written by the session's worker and readable from any thread.
 
-use std::sync::atomic::{AtomicI32, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU32, AtomicU64, Ordering};
 
 use headwater_media::SessionId;
 use tokio::sync::watch;
@@ -64,6 +64,8 @@ pub(crate) struct SessionCounters {
     pub(crate) video_wanted: AtomicU32,
     /// See [`crate::Sfu::set_target_latency`].
     pub(crate) target_latency_micros: AtomicU32,
+    /// See [`crate::Sfu::set_standby`].
+    pub(crate) is_standby: AtomicBool,
 }
 
 impl SessionCounters {

@@ -283,9 +283,11 @@ impl Viewer {
         self.counters.plis.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Whether the viewer needs its backlog. Clears the flag.
+    /// Whether the viewer needs its backlog. Clears the flag. A standby keeps it, and so is sent nothing.
     pub(crate) fn take_needs_backlog(&mut self) -> bool {
-        std::mem::take(&mut self.needs_backlog)
+        self.needs_backlog
+            && !self.counters.is_standby.load(Ordering::Relaxed)
+            && std::mem::take(&mut self.needs_backlog)
     }
 
     /// Switches a down track to another track, starting at its newest group.
@@ -451,13 +453,14 @@ impl Viewer {
     fn resend(&mut self, out: &mut Egress<'_>, now: Now) -> Sent {
         let mut sent = Sent::default();
         let round_trip = Duration::from_micros(self.counters.rtt_micros.load(Ordering::Relaxed));
+        let has_room = !self.pacer.is_limited();
         for (ssrc, sequence) in std::mem::take(&mut self.nacked) {
-            let has_room = self.pacer.allows_resend();
+            let is_allowed = self.pacer.allows_resend();
             let Some(down_track) = self.down_track_by_ssrc(ssrc) else { continue };
             let is_video = down_track.is_video();
-            let stream = down_track.stream.as_mut().filter(|_| has_room || !is_video);
+            let stream = down_track.stream.as_mut().filter(|_| is_allowed || !is_video);
             let Some(stream) = stream else { continue };
-            let resent = stream.resend(out, sequence, now.instant, round_trip);
+            let resent = stream.resend(out, sequence, now.instant, round_trip, has_room);
             if is_video {
                 self.pacer.resent(resent.bytes);
             }

@@ -143,7 +143,7 @@ export class HttpEngine {
             onJump: (playlist) => {
               if (at === 0) this.#onJump(playlist);
             },
-            onMedia: (wall) => this.#onMedia(wall),
+            onMedia: (wall) => this.#onMedia(wall, at),
             onPlaylist: (playlist) => {
               if (at === 0) this.#onPlaylist(playlist, signal);
             },
@@ -210,10 +210,13 @@ export class HttpEngine {
     this.#steering.restart(edge, performance.now() + partMs / 2);
   }
 
-  /** @param {number | null} wall */
-  #onMedia(wall) {
+  /**
+   * @param {number | null} wall
+   * @param {number} track
+   */
+  #onMedia(wall, track) {
     this.#mediaAt = performance.now();
-    if (wall !== null) this.#steering.noteArrival(wall, this.#mediaAt);
+    if (wall !== null) this.#steering.noteArrival(track, wall, this.#mediaAt);
     this.#steer();
   }
 

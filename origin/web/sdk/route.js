@@ -5,12 +5,14 @@ import { backOff, firstOf, pause } from './waiting.js';
 
 /** @import { Server, Servers } from './servers.js' */
 
-const TICK_MS = 100;
+const TICK_MS = 50;
 /**
- * A node that is silent for this long is probed. It equals two default LL-HLS parts or twelve
+ * A node that is silent for this long is probed. It equals three default LL-HLS parts or twelve
  * WebRTC frames; with the probe's timeout, a dead node is detected within a second.
  */
 const SILENCE_MS = 400;
+/** The same while audio arrives by WebRTC, every 20 ms. */
+const STEADY_SILENCE_MS = 150;
 /** The same, if a probe of that node from this page has just failed. */
 const SUSPECT_SILENCE_MS = 150;
 /** A reachable node with nothing to send, as when the publisher is away, is probed less often. */
@@ -33,10 +35,13 @@ export class Route {
   /** True if no node answered in the last round of probes. */
   allDown = false;
   /**
-   * If set, polled for activity that is not reported through `noteActivity`.
-   * @type {(() => boolean) | null}
+   * Media that is not reported through `noteActivity`: `progress` changes while it arrives, and `onSilence` is called
+   * when it has stopped although it `isSteady`.
+   * @type {{progress: () => number | null, isSteady: () => boolean, onSilence: () => void} | null}
    */
-  isReceiving = null;
+  media = null;
+  /** @type {number | null} */
+  #progress = null;
   #servers;
   #server;
   #onChange;
@@ -99,9 +104,10 @@ export class Route {
   /**
    * Switches to `server`, from which the player already receives the stream.
    * @param {Server} server
+   * @param {boolean} inOrder whether the old node is still serving
    */
-  moveTo(server) {
-    this.#use(server, true);
+  moveTo(server, inOrder = true) {
+    this.#use(server, inOrder);
   }
 
   start() {
@@ -113,7 +119,7 @@ export class Route {
     if (this.#timer !== null) clearInterval(this.#timer);
     this.#timer = null;
     this.allDown = false;
-    this.isReceiving = null;
+    this.media = null;
   }
 
   /** Records that the node has sent something. */
@@ -135,12 +141,18 @@ export class Route {
 
   #tick() {
     if (!this.several || this.#search) return;
-    if (this.isReceiving?.()) this.noteActivity();
-    if (this.#pending === 0 && !this.isReceiving) return;
+    const progress = this.media?.progress() ?? null;
+    if (progress !== null && progress !== this.#progress) {
+      this.noteActivity();
+      if (this.media?.isSteady()) this.#silenceLimitMs = STEADY_SILENCE_MS;
+    }
+    this.#progress = progress;
+    if (this.#pending === 0 && !this.media) return;
     const now = performance.now();
     const suspect = now - this.#server.failedAt < AVOID_MS;
     if (now - this.#lastActivity < (suspect ? SUSPECT_SILENCE_MS : this.#silenceLimitMs)) return;
     const [server, limitMs] = [this.#server, this.#silenceLimitMs];
+    if (limitMs === STEADY_SILENCE_MS) this.media?.onSilence();
     this.findServer().then((found) => {
       // The node is up and merely slow: wait longer next time.
       if (found === server) this.#silenceLimitMs = Math.min(limitMs * 2, SILENCE_MAX_MS);
@@ -168,9 +180,11 @@ export class Route {
       if (this.#timer === null) return null;
       // The player has switched nodes meanwhile.
       if (this.#server !== before) return this.#server;
+      // Media has come back, so it was the viewer's link that failed.
+      const hasRecovered = !unwanted && this.media && this.media.progress() !== this.#progress;
       if (found) {
-        this.#use(found);
-        return found;
+        this.#use(hasRecovered ? before : found);
+        return this.#server;
       }
       this.allDown = true;
       this.#onChange();

@@ -179,6 +179,14 @@ export class Session {
     this.#trickle();
   }
 
+  /**
+   * Starts the media of a session that was opened as a standby.
+   * @param {AbortSignal} signal
+   */
+  async resume(signal) {
+    await request((this.#location ?? '').replace(/\?|$/, '/resume$&'), { method: 'POST', signal });
+  }
+
   /** The session's URL on the node, once it exists. */
   get location() {
     return this.#location?.split('?')[0] ?? null;

@@ -25,6 +25,7 @@ export class StreamStatus {
   deviceErrorMs = 0;
   hasVideo = false;
   hasAds = false;
+  wantsStandby = false;
   /** @type {string | null} */
   slate = null;
   /**
@@ -106,6 +107,7 @@ export class StreamStatus {
         this.#sample(Date.parse(status.time), sentAt, performance.now());
         this.#nodeTargetMs = status.target_latency_ms ?? null;
         [this.hasVideo, this.hasAds, this.slate] = [status.has_video, status.has_ads, status.slate ?? null];
+        this.wantsStandby = status.standby ?? false;
         // A service without memory grants a whole preview each time: the first one counts.
         const from = Math.min(this.offer?.from ?? Infinity, performance.now() + (status.preview?.left_ms ?? 0));
         this.offer = status.preview ? { ...status.preview, from } : null;

@@ -4,9 +4,13 @@
 
 /** The latest part within this time sets the lag. It covers a long keyframe interval. */
 const ARRIVAL_WINDOW_MS = 10_000;
-/** At the start, the backlog and the decoder delay parts as they will not later. Those count only briefly. */
+/**
+ * At the start, the backlog and the decoder delay parts as they will not later. Those count only briefly, until no track
+ * has gained on the live edge for this long.
+ */
 const SETTLING_MS = 1500;
 const SETTLING_WINDOW_MS = 700;
+const GAIN_MIN_MS = 40;
 /** Further behind its goal than this, the playhead seeks instead of catching up: just after the start, and later. */
 const SEEK_EARLY = { withinMs: 4000, fromMs: 250 };
 const SEEK_FROM_MS = 1000;
@@ -33,7 +37,13 @@ export class Steering {
   #guess = null;
   #extra = { milliseconds: 0, at: 0 };
   #edge = -Infinity;
+  /** The start, or when a track last gained on the live edge after it. */
   #startedAt = 0;
+  /**
+   * Each track's lag at its last gain.
+   * @type {number[]}
+   */
+  #gainedTo = [];
   #direction = 0;
 
   /**
@@ -43,20 +53,28 @@ export class Steering {
    */
   restart(edge, expectedAt) {
     this.#arrivals = [];
+    this.#gainedTo = [];
     this.#edge = edge;
     this.#startedAt = expectedAt;
     this.#guess = expectedAt - edge;
   }
 
   /**
+   * @param {number} track
    * @param {number} wall capture time of the part's first frame
    * @param {number} at
    */
-  noteArrival(wall, at) {
+  noteArrival(track, wall, at) {
     // A transcoded track may still be catching up.
     if (wall < this.#edge - 1) return;
-    const until = at + (at - this.#startedAt < SETTLING_MS ? SETTLING_WINDOW_MS : ARRIVAL_WINDOW_MS);
-    this.#arrivals = [...this.#arrivals.filter((one) => at < one.until), { until, lag: at - wall }];
+    const [lag, before] = [at - wall, this.#gainedTo[track]];
+    const isSettling = before === undefined || at - this.#startedAt < SETTLING_MS;
+    if (isSettling && lag < (before ?? Infinity) - GAIN_MIN_MS) {
+      this.#gainedTo[track] = lag;
+      this.#startedAt = at;
+    }
+    const until = at + (isSettling ? SETTLING_WINDOW_MS : ARRIVAL_WINDOW_MS);
+    this.#arrivals = [...this.#arrivals.filter((one) => at < one.until), { until, lag }];
   }
 
   /** @param {number} at */

@@ -20,6 +20,8 @@ export interface PageStatus {
   time: string;
   target_latency_ms: number | null;
   has_video: boolean;
+  /** Whether WebRTC players keep an idle session at a second node. */
+  standby?: boolean;
   has_ads: boolean;
   slate: string | null;
   preview: (Offer & { left_ms: number }) | null;

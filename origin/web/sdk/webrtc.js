@@ -1,10 +1,11 @@
-// Plays by WHEP, holds the target latency with the jitter buffer, and hands over when the node drains.
+// Plays by WHEP, holds the target latency with the jitter buffer, and hands over when the node drains or fails.
+import { Connection } from './connection.js';
 import { PlayerError } from './errors.js';
 import { messageOf, request, withQuery } from './request.js';
-import { Session, lost } from './session.js';
+import { lost } from './session.js';
 import { bestWithin } from './source.js';
+import { Standby } from './standby.js';
 import { aborted, backOff, firstOf, nextEvent, pause } from './waiting.js';
-import { WebRtcStats } from './webrtc-stats.js';
 
 /** @import { Server } from './servers.js' */
 /** @import { Engine, EngineContext, Quality } from './types.js' */
@@ -21,8 +22,6 @@ const DRAIN_POLL_MS = 2000;
 /** The first handover attempts come quickly, later ones rarely: a node may drain for hours. */
 const QUICK_HANDOVERS = 4;
 const HANDOVER_RETRY_MS = 10_000;
-/** How long a handover waits for the first frame; the stream may be audio only. */
-const FIRST_FRAME_MS = 3000;
 /** Attempts to select the chosen layer on a new connection: it may start late. */
 const LAYER_TRIES = 6;
 /** The node's video timestamps are the capture time at 90 kHz, modulo 2^32. */
@@ -36,51 +35,6 @@ const TRANSIT_MS = 80;
 /** The share of the latency's error that one measurement corrects, and the error that is left alone. */
 const CORRECTION = 0.4;
 const TOLERANCE_MS = 8;
-
-/** A receive-only peer connection with its session and media. */
-class Connection {
-  pc = new RTCPeerConnection({ bundlePolicy: 'max-bundle' });
-  media = new MediaStream();
-  session = new Session(this.pc);
-  stats = new WebRtcStats(this.pc);
-  video = this.pc.addTransceiver('video', { direction: 'recvonly' });
-  /** @type {number | null} */
-  #newestPacket = null;
-
-  constructor() {
-    this.pc.addTransceiver('audio', { direction: 'recvonly' });
-    this.pc.addEventListener('track', ({ track }) => this.media.addTrack(track));
-  }
-
-  /** Whether media has arrived since the last call. Works in hidden tabs too. */
-  isReceiving() {
-    const sources = this.pc.getReceivers().flatMap((one) => one.getSynchronizationSources());
-    const [before, now] = [this.#newestPacket, Math.max(...sources.map(({ timestamp }) => timestamp))];
-    this.#newestPacket = now;
-    return sources.length > 0 && now !== before;
-  }
-
-  /** @param {number} milliseconds */
-  setJitterBuffer(milliseconds) {
-    for (const receiver of this.pc.getReceivers()) receiver.jitterBufferTarget = milliseconds;
-  }
-
-  /**
-   * Waits for the first frame; throws if no media arrives.
-   * @param {AbortSignal} signal
-   */
-  async waitForMedia(signal) {
-    const offscreen = document.createElement('video');
-    Object.assign(offscreen, { muted: true, autoplay: true, srcObject: this.media });
-    offscreen.play().catch(() => {
-      /* Frames are decoded anyway. */
-    });
-    await nextEvent(offscreen, ['loadeddata'], firstOf([signal, AbortSignal.timeout(FIRST_FRAME_MS)]));
-    offscreen.srcObject = null;
-    signal.throwIfAborted();
-    if (!this.isReceiving()) throw new Error('no media from that node');
-  }
-}
 
 /** @implements {Engine} */
 export class WebRtcEngine {
@@ -112,7 +66,7 @@ export class WebRtcEngine {
     const done = route.trackRequest();
     const waits = isWaiting && waitingRequests < WAITING_REQUESTS_MAX;
     waitingRequests += Number(waits);
-    await this.#open(this.#connection, route.server, firstOf([signal, route.leaving]), waits).finally(() => {
+    await this.#open(this.#connection, route.server, firstOf([signal, route.leaving]), { wait: waits }).finally(() => {
       waitingRequests -= Number(waits);
       done();
     });
@@ -126,7 +80,7 @@ export class WebRtcEngine {
   }
 
   close() {
-    this.#context.route.isReceiving = null;
+    this.#context.route.media = null;
     this.#connection.session.end();
     this.#next?.session.end();
     this.#context.video.srcObject = null;
@@ -136,14 +90,19 @@ export class WebRtcEngine {
    * @param {Connection} connection
    * @param {Server} server
    * @param {AbortSignal} signal
-   * @param {boolean} wait whether the node should wait for the stream to start
+   * @param {{wait?: boolean, standby?: boolean}} mode whether the node waits for the stream to start, or holds it back
    */
-  async #open(connection, server, signal, wait = false) {
+  async #open(connection, server, signal, { wait = false, standby = false } = {}) {
     const {
       stream,
       options: { token, targetLatency = null },
     } = this.#context;
-    const query = { token, wait: wait ? String(WAIT_SECONDS) : null, target_latency_ms: targetLatency?.toFixed() };
+    const query = {
+      token,
+      wait: wait ? String(WAIT_SECONDS) : null,
+      standby: standby ? '1' : null,
+      target_latency_ms: targetLatency?.toFixed(),
+    };
     await connection.session.open(
       withQuery(`${server.url}/whep/${stream}`, query),
       signal,
@@ -160,7 +119,12 @@ export class WebRtcEngine {
     const { route, video, hasFallback } = this.#context;
     const connection = this.#connection;
     signal.throwIfAborted();
-    route.isReceiving = () => connection.isReceiving();
+    const standby = new Standby(this.#context, connection, (...given) => this.#open(...given, { standby: true }));
+    route.media = {
+      progress: () => connection.progress,
+      isSteady: () => connection.hasAudio,
+      onSilence: () => standby.wake(),
+    };
     this.#attachedAt = performance.now();
     video.srcObject = connection.media;
     this.#context.resume();
@@ -168,16 +132,34 @@ export class WebRtcEngine {
     const finished = new AbortController();
     const until = firstOf([signal, route.leaving, finished.signal]);
     this.#watchDrain(until);
+    const replaced = this.#moveTo(standby, firstOf([signal, finished.signal]));
     const reason = await Promise.race([
       lost(connection.pc, hasFallback ? FALLBACK_AFTER_MS : undefined),
       aborted(until),
     ]);
+    if (!reason && !this.#next && !signal.aborted && standby.isReady) {
+      standby.wake();
+      await Promise.race([replaced, nextEvent(standby, ['gone'], firstOf([signal, finished.signal]))]);
+    }
     finished.abort();
     if (!reason) return;
     if (!connection.session.reached) throw new PlayerError('media-unreachable', `the connection is ${reason}`);
     this.#context.hold.take();
     if (reason === 'closed' && (await connection.session.fetchEndReason()) === 'session-kicked')
       throw new PlayerError('kicked');
+  }
+
+  /**
+   * Hands over to the standby, if the time for that comes.
+   * @param {Standby} standby
+   * @param {AbortSignal} signal
+   */
+  async #moveTo(standby, signal) {
+    const next = await standby.run(signal);
+    if (!next) return;
+    this.#next?.session.end();
+    this.#next = next.connection;
+    this.#context.route.moveTo(next.server, false);
   }
 
   /**

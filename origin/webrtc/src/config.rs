@@ -33,6 +33,9 @@ section! {
         /// The secret from which the TURN servers in `ice_servers` without a password get one that
         /// expires after a day: coturn's `static-auth-secret`.
         turn_secret: Option<Secret> = None;
+        /// Whether the player library keeps a second, idle session at another node, to which it
+        /// switches without a handshake when this one fails. Each viewer then has two sessions.
+        standby: bool = false;
     }
 }
 

@@ -13,6 +13,7 @@ mod metric_help;
 mod reply;
 mod sessions;
 mod signalling;
+mod standby;
 mod tcp_slots;
 mod tls_port;
 mod whep;

@@ -25,7 +25,9 @@ use http::header::{
 use http::request::Parts;
 use http::{HeaderMap, Method, StatusCode, Uri};
 
-use crate::{IceServer, WebRtcService, events, layer_requests, reply, tls_port, whep, whip};
+use crate::{
+    IceServer, WebRtcService, events, layer_requests, reply, standby, tls_port, whep, whip,
+};
 use headwater_http::params::PathParam;
 use headwater_http::{Local, Peer};
 
@@ -180,6 +182,7 @@ impl Request {
         if let (Protocol::Whep, Some((session, rest))) = (self.protocol, session.split_once('/')) {
             return match rest {
                 layer_requests::PATH => layer_requests::answer(self, &stream, session, body).await,
+                standby::PATH => standby::resume(self, &stream, session).await,
                 _ => events::answer(self, &stream, session, rest, body).await,
             };
         }
@@ -256,7 +259,8 @@ impl Request {
     /// `POST`: an offer for a new session.
     async fn offer(&self, stream: &StreamName, body: Body) -> Result<Response, Problem> {
         let observer = self.service.observer.as_ref().filter(|_| self.protocol == Protocol::Whep);
-        let mut trace = observer.and_then(|observer| observer.trace(stream, &self.parts.headers));
+        let traced = observer.filter(|_| !standby::is_requested(self));
+        let mut trace = traced.and_then(|observer| observer.trace(stream, &self.parts.headers));
         let answer = match observer.is_some_and(|observer| observer.is_uplink_full()) {
             true => Err(errors::uplink_full()),
             false => self.answer_offer(stream, body, &mut trace).await,

@@ -28,6 +28,7 @@ use crate::WebRtcService;
 use crate::layer_switch;
 use crate::layers::{self, Layer, LayerSelector, first_layer};
 use crate::signalling::{Request, sfu_problem};
+use crate::standby;
 
 /// `?wait=` is clamped to this.
 const WAIT_MAX: Duration = Duration::from_secs(60);
@@ -113,6 +114,9 @@ pub(crate) async fn play(
     let current = answer.video_line.zip(video);
     let selector = current.map(|(line, track)| Arc::new(LayerSelector::new(line, track, codecs)));
     request.service.sessions.insert(id, stream.clone(), "whep", selector.clone());
+    if standby::is_requested(request) {
+        standby::set(request, &sfu, id, true);
+    }
     let playback = Playback {
         broadcast,
         codecs,
@@ -388,7 +392,7 @@ async fn supervise(
     let kicked = session.kicked();
     let mut ticks = tokio::time::interval(CONNECT_INTERVAL);
     let mut preferences = playback.selector.as_ref().map(|selector| selector.preferences());
-    let mut connected = false;
+    let (mut connected, mut is_counted) = (false, false);
     let reason = loop {
         let preferred = OptionFuture::from(preferences.as_mut().map(watch::Receiver::changed));
         let estimated = OptionFuture::from(playback.bandwidth.as_mut().map(Bandwidth::changed));
@@ -414,8 +418,11 @@ async fn supervise(
                 if let Some(stats) = stats {
                     count(&stats, &session);
                     if stats.connected && !std::mem::replace(&mut connected, true) {
-                        session.connected();
                         ticks = aligned_interval(context.clock.now());
+                    }
+                    if connected && !is_counted && !service.sessions.is_standby(id) {
+                        is_counted = true;
+                        session.connected();
                     }
                 }
             }

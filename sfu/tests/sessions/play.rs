@@ -365,6 +365,36 @@ async fn a_viewer_over_tcp_gets_every_frame() {
         .await;
 }
 
+#[tokio::test]
+async fn a_standby_gets_nothing_until_it_resumes_at_the_newest_keyframe() {
+    let (server, broadcast) = (sfu(|_| {}), broadcast());
+    let mut video = Source::new(&broadcast, "video", h264(0));
+    let mut audio = Source::new(&broadcast, "audio", opus());
+    let mut client = Client::new(RtcConfig::new()).await;
+    let (_, offer, pending) = client.offer(&RECEIVE);
+    let tracks = PlayTracks { video: Some(video.track()), audio: Some(audio.track()) };
+    let answer = server.play(&offer.to_sdp_string(), session(1), &stream(), tracks).await.unwrap();
+    server.set_standby(session(1), true);
+    client.answer(pending, &answer.sdp);
+    client.run_until("connected", |c| c.rtc.is_connected()).await;
+    let mut written = Vec::new();
+    for i in 0..20 {
+        written.push(video.write(i % 10 == 0));
+        audio.write(i % 10 == 0);
+        run_for(&mut client, FRAME).await;
+    }
+    assert!(media(&mut client).is_empty());
+    server.set_standby(session(1), false);
+    video.write(false);
+    let mut got = Vec::new();
+    let has_backlog = |c: &mut Client| {
+        got.extend(media(c));
+        got.len() >= 11
+    };
+    client.run_until("the newest group", has_backlog).await;
+    assert_eq!(*got[0].data, *written[10]);
+}
+
 /// A viewer that has received its first frame, and the source that feeds it.
 async fn watching() -> (Sfu, Source, Client) {
     let server = sfu(|_| {});

@@ -5,10 +5,12 @@
 import assert from 'node:assert/strict';
 import path from 'node:path';
 import { after, before, test } from 'node:test';
-import { launch, open, read, waitForFrames } from '../lib/browser.mjs';
+import { launch, open, read, waitForAudio, waitForFrames } from '../lib/browser.mjs';
 import { publishWhip } from '../lib/encoders.mjs';
 import { startCluster } from '../lib/node.mjs';
+import { openSite } from '../lib/library.mjs';
 import { STRICT } from '../lib/options.mjs';
+import { servePlayers } from '../lib/players.mjs';
 import { OUT, report, until } from '../lib/wait.mjs';
 
 const STREAM = 'show/must-go-on';
@@ -17,6 +19,8 @@ const BOUNDS = {
   killed: { hls: 1000, hlsAudio: 1000, whep: 1000 },
   stopped: { hls: 1500, hlsAudio: 1500, whep: 1500 },
 };
+/** The same for WHEP with `[webrtc] standby`. */
+const STANDBY_BOUND_MS = 600;
 /** Mean brightness (0 to 255) below which a frame counts as black; the test pattern is far brighter. */
 const BLACK_BELOW = 30;
 
@@ -139,5 +143,46 @@ test('a player continues from the next node when its own dies', async () => {
   await until('LL-HLS outputs audio', () => page.evaluate(() => window.watched.seen.hlsAudio > 0));
   await survives(page, 'killed', () => first.program.child.kill('SIGKILL'), third);
   await survives(page, 'stopped', () => third.program.child.kill('SIGSTOP'), owner);
+  assert.deepEqual(page.failures, []);
+});
+
+test('with a standby session, WHEP continues without a handshake', async (t) => {
+  await encoder.kill();
+  for (const node of nodes) await node.kill();
+  nodes = await startCluster('standby', 3, { env: { HEADWATER_WEBRTC__STANDBY: 'true' } });
+  const [first, owner, third] = nodes;
+  encoder = publishWhip('standby-encoder', owner, STREAM);
+  await owner.live(STREAM);
+  const players = await servePlayers();
+  t.after(players.stop);
+  const servers = [first, third, owner].map(({ url }) => url).join(',');
+  const site = { browser, players, node: owner };
+  const page = await openSite(site, 'standby', { src: `${first.url}/${STREAM}`, servers, protocol: 'webrtc' });
+  await waitForFrames(page, 'whep', { frames: 60 });
+  const viewersAt = async (node) =>
+    (await node.api('/api/v1/sessions')).sessions.filter(({ role }) => role === 'viewer');
+  const freezes = {};
+  for (const [signal, node, next] of [
+    ['SIGKILL', first, third],
+    ['SIGSTOP', third, owner],
+  ]) {
+    const standby = await until('a standby has connected', async () =>
+      (await viewersAt(next)).find(({ bytes_out: bytes }) => bytes > 1000),
+    );
+    await waitForFrames(page, 'whep', { frames: 45 });
+    assert.equal((await viewersAt(next))[0].frames_out, 0);
+    assert.equal((await next.api(`/api/v1/streams/${STREAM}`)).viewers, 0);
+    const since = Date.now();
+    node.program.child.kill(signal);
+    await until('the player has moved', async () => (await nodeOf(page, 'whep')) === next.url);
+    await waitForFrames(page, 'whep', { frames: 60 });
+    await waitForAudio(page, 'whep');
+    const [{ id, frames_out: frames }] = await viewersAt(next);
+    assert.ok(id === standby.id && frames > 0, 'it plays the session that stood by');
+    const shown = await page.evaluate(() => window.seen.frames.map(([at]) => at));
+    freezes[signal] = Math.max(...shown.map((at, i) => (at > since ? at - shown[i - 1] : 0)));
+  }
+  report('failover-standby', freezes);
+  if (STRICT) assert.ok(Math.max(...Object.values(freezes)) < STANDBY_BOUND_MS);
   assert.deepEqual(page.failures, []);
 });

@@ -10,6 +10,7 @@ use std::net::SocketAddr;
 
 use headwater_access::{Action, Grant, Offer, Protocol};
 use headwater_media::{Broadcast, MediaKind, StreamName, Track};
+use headwater_webrtc::WebRtcSection;
 use http::request::Parts;
 use serde::Serialize;
 
@@ -22,6 +23,8 @@ pub(in crate::http) struct PageStatus {
     /// `[play] target_latency`.
     target_latency_ms: Option<u128>,
     has_video: bool,
+    /// `[webrtc] standby`, unless a second session would take one of the token's `max_sessions`.
+    standby: bool,
     /// Whether `[[ads]]` names the stream.
     has_ads: bool,
     slate: Option<String>,
@@ -91,6 +94,7 @@ pub(in crate::http) async fn get(
         has_video: tracks
             .iter()
             .any(|track| track.kind() == MediaKind::Video && !track.is_finished()),
+        standby: app.config.tree().section::<WebRtcSection>().standby && !grant.limits_sessions(),
         has_ads: ads.is_some(),
         slate: ads.and_then(|rule| rule.slate),
         preview: Preview::of(app, &grant),
