@@ -16,6 +16,18 @@ run_long_goals() {
   prepare_e2e && step goals run_specs "${NAMES[@]}"
 }
 
+describe 'long players' '[NAME…] --release' '30 min' \
+  'The goals for HTTP players. NAME is stock (hls.js; needs mediamtx in PATH), library or webkit.'
+run_long_players() {
+  expect_names stock library webkit
+  ((${#NAMES[@]})) || NAMES=(stock library webkit)
+  if [[ " ${NAMES[*]} " == *' stock '* ]] && ! command -v mediamtx >/dev/null; then
+    usage_error "stock compares with MediaMTX: put mediamtx in PATH (conda-forge has it)"
+  fi
+  [[ " ${NAMES[*]} " != *' webkit '* ]] || step "set up WebKit" need_apt Xvfb=xvfb libwebkit2gtk-4.1-0 || return
+  prepare_e2e && SPEC_TIMEOUT_MS=3600000 step players run_specs "${NAMES[@]/#/../long/}"
+}
+
 describe 'long starts' '[NAME…] --count=20 --release' '1 h' \
   'HLS players start at random moments. NAME selects players, publishers or loads: shaka, ffmpeg, busy.'
 run_long_starts() {

@@ -57,3 +57,13 @@ export class Program {
     return how;
   }
 }
+
+/**
+ * Two busy loops at the priority of a `nice` browser, below the node and publishers. They exit after an hour, or when
+ * the returned function is called.
+ */
+export function busyLoops(name) {
+  const spin = ['-n', '10', 'sh', '-c', 'ulimit -t 3600; while :; do :; done'];
+  const loops = [1, 2].map((n) => new Program(`${name}-busy-${n}`, 'nice', spin));
+  return () => Promise.all(loops.map((loop) => loop.stop()));
+}

@@ -17,7 +17,7 @@ const STARTERS = {
     const player = new window.Hls(window.hlsConfig);
     window.hls = player;
     player.on('hlsError', (_, { details, fatal }) => fail(`${details}${fatal ? ', fatal' : ''}`));
-    // The one line that `docs/play.md` adds to its defaults.
+    // What `docs/play.md` adds for a publisher that returns with another resolution.
     if (tuned) player.on('hlsInitPtsFound', () => player.audioStreamController.tick());
     player.loadSource(url);
     player.attachMedia(video);

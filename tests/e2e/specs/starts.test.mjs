@@ -11,7 +11,7 @@ import { launch } from '../lib/browser.mjs';
 import { publishRtmp } from '../lib/encoders.mjs';
 import { LONG, countOr, selected } from '../lib/options.mjs';
 import { PLAYERS, servePlayers } from '../lib/players.mjs';
-import { Program } from '../lib/processes.mjs';
+import { busyLoops } from '../lib/processes.mjs';
 import { publishPattern, useFixture } from '../lib/fixture.mjs';
 import { ffmpeg, scratchFolder } from '../lib/services.mjs';
 import { fault, formatStart, startOnce } from '../lib/starts.mjs';
@@ -54,13 +54,6 @@ const SOURCES = {
   },
 };
 
-/** Two busy loops at the priority of the players' browser, below the node and publishers. They exit after an hour. */
-function busyLoops() {
-  const spin = ['-n', '10', 'sh', '-c', 'ulimit -t 3600; while :; do :; done'];
-  const loops = [1, 2].map((n) => fixture.keep(new Program(`starts-busy-${n}`, 'nice', spin)));
-  return () => Promise.all(loops.map((loop) => loop.stop()));
-}
-
 const [loads, sources, playerNames] = LONG
   ? selected(['idle', 'busy'], Object.keys(SOURCES), PLAYERS)
   : [['idle'], ['demo', 'ffmpeg'], PLAYERS];
@@ -74,7 +67,7 @@ for (const load of loads) {
       const end = await SOURCES[source](stream);
       await fixture.node.live(stream);
       await sleep(FILLED_MS);
-      const quiet = load === 'busy' ? busyLoops() : () => {};
+      const quiet = load === 'busy' ? busyLoops('starts') : () => {};
       const browser = await launch({ nice: load === 'busy' });
       const seen = [];
       const queue = Array.from({ length: count }, () => playerNames).flat();
