@@ -10,7 +10,7 @@ use http::header::{
     ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_EXPOSE_HEADERS,
     ACCESS_CONTROL_MAX_AGE, ALLOW, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_RANGE,
     CONTENT_TYPE, ETAG, HeaderName, HeaderValue, IF_NONE_MATCH, IF_RANGE, RANGE, RETRY_AFTER,
-    SERVER, VARY, WWW_AUTHENTICATE,
+    SERVER, USER_AGENT, VARY, WWW_AUTHENTICATE,
 };
 use http::{HeaderMap, Response, StatusCode};
 use serde_json::json;
@@ -203,10 +203,15 @@ pub(super) fn pass_holds() -> Reply {
     reply
 }
 
-/// A segment without samples, for players that do not know `EXT-X-GAP`. GStreamer's `playbin` repeats
-/// a request that gets 404 until the gap has left the playlist, and VLC takes no bytes for the end.
-pub(super) fn gap() -> Reply {
-    let mut reply = Reply::plain(StatusCode::OK, empty_fragment().into());
+/// An empty segment, for players that do not know `EXT-X-GAP`. GStreamer's `playbin` repeats a
+/// request that gets 404 until the gap has left the playlist, and may deadlock meanwhile.
+///
+/// VLC takes an empty response for the end of the stream, so it gets a fragment without samples. That
+/// would stop GStreamer and Video.js.
+pub(super) fn gap(request: &HeaderMap) -> Reply {
+    let is_vlc = text(request, &USER_AGENT).is_some_and(|agent| agent.contains("LibVLC/"));
+    let body = if is_vlc { empty_fragment().into() } else { Rope::default() };
+    let mut reply = Reply::plain(StatusCode::OK, body);
     reply.push_header(CONTENT_TYPE, media_type(MediaKind::Video));
     reply.push_header(CACHE_CONTROL, CACHE_NEVER);
     reply

@@ -367,7 +367,7 @@ impl HlsService {
                     self.media(&stream, &source, ("init section", (*version).into()), find).await?;
                 Ok(reply::media(&rope, &format!("i{version}"), source.kind(), headers))
             }
-            Resource::Segment { .. } if query.gap => Ok(reply::gap()),
+            Resource::Segment { .. } if query.gap => Ok(reply::gap(headers)),
             Resource::Segment { rendition, msn } => {
                 let rendition = self
                     .media_source(&stream, rendition, |it| has_complete_segment(it, *msn))

@@ -116,10 +116,12 @@ async fn a_player_that_loads_a_gap_gets_an_empty_segment_that_no_cache_keeps() {
     server.settle().await;
     let playlist = server.get("/hls/a/-/video/index.m3u8").await;
     let uri = playlist.text().lines().skip_while(|line| *line != "#EXT-X-GAP").nth(2).unwrap();
-    let gap = server.get(&format!("/hls/a/-/video/{uri}")).await;
-    assert_eq!(gap.status, 200);
-    assert_eq!(gap.body, headwater_media::fmp4::empty_fragment());
+    let path = format!("/hls/a/-/video/{uri}");
+    let gap = server.get(&path).await;
+    assert_eq!((gap.status, gap.text()), (200, ""));
     assert_eq!(gap.header(CACHE_CONTROL), "no-store");
+    let vlc = [(http::header::USER_AGENT, "VLC/3.0.21 LibVLC/3.0.21")];
+    assert_eq!(server.get_with(&path, &vlc).await.body, headwater_media::fmp4::empty_fragment());
     let (segment, _) = uri.split_once('?').unwrap();
     assert_eq!(server.get(&format!("/hls/a/-/video/{segment}")).await.status, 404);
 }
