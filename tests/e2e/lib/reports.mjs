@@ -4,14 +4,21 @@ import http from 'node:http';
 import { json } from 'node:stream/consumers';
 import { until } from './wait.mjs';
 
-/** Runs in the page, before its scripts: lists its peer connections in `window.connections`, made with `options`. */
-export function keepConnections(options = {}) {
+/**
+ * Runs in the page, before its scripts: lists its peer connections in `window.connections`, made with `options`.
+ * With `ignoresServers` they do not take the ICE servers that the node names.
+ */
+export function keepConnections({ ignoresServers, ...options } = {}) {
   window.connections = [];
   if (!window.RTCPeerConnection) return;
   window.RTCPeerConnection = class extends RTCPeerConnection {
     constructor(given) {
       super({ ...given, ...options });
       window.connections.push(this);
+    }
+
+    setConfiguration(configuration) {
+      if (!ignoresServers) super.setConfiguration(configuration);
     }
   };
 }

@@ -20,10 +20,14 @@ const ADDRESS = '203.0.113.1';
 const HOST = 'live.test';
 const NODE_URL = `https://${HOST}`;
 const PATTERN = 'source=pattern&autostart=1&codec=VP8&width=320&height=180';
-const PATHS = {
-  all: (path) => assert.deepEqual([path.protocol, path.port], ['tcp', 443]),
-  relay: (path) => assert.deepEqual([path.type, path.protocol], ['relay', 'tls']),
-};
+const isTcp = ({ protocol, port }) => protocol === 'tcp' && port === 443;
+const isTurn = ({ type, protocol }) => type === 'relay' && protocol === 'tls';
+/** A stream's name, what its browsers do, their connections' options, and the path that they must take. */
+const CASES = [
+  ['all', 'take the path that connects first', {}, (path) => isTcp(path) || isTurn(path)],
+  ['tcp', 'ignore TURN servers', { ignoresServers: true }, isTcp],
+  ['relay', 'may only use relays', { iceTransportPolicy: 'relay' }, isTurn],
+];
 
 const ip = (...lines) => execFileSync('ip', ['-batch', '-'], { input: `${lines.join('\n')}\n` });
 const tls = certificateFor(HOST);
@@ -38,7 +42,8 @@ before(async () => {
     ...['strict', 'strict-peer'].flatMap((name) => [`link set ${name} addrgenmode none`, `link set ${name} up`]),
     'route add default dev strict',
   );
-  browser = await launch({ spki: tls.spki, flags: [`--host-resolver-rules=MAP ${HOST} ${ADDRESS}`] });
+  // Chromium looks a TURN server up with a dot at the end of its name.
+  browser = await launch({ spki: tls.spki, flags: [`--host-resolver-rules=MAP ${HOST}* ${ADDRESS}`] });
 });
 after(async () => {
   await browser?.close();
@@ -78,18 +83,18 @@ async function publish(t, url, stream, connection) {
   return page;
 }
 
-for (const [iceTransportPolicy, assertPath] of Object.entries(PATHS)) {
-  test(`only TCP 443 passes, and iceTransportPolicy is '${iceTransportPolicy}'`, async (t) => {
-    const stream = iceTransportPolicy;
+for (const [stream, behaviour, connection, isExpected] of CASES) {
+  test(`only TCP 443 passes, and browsers ${behaviour}`, async (t) => {
+    const assertPath = (path) => assert.ok(isExpected(path), JSON.stringify(path));
     const node = await start(t, `firewall-${stream}`, { ...tls.env, HEADWATER_HTTP__TLS__LISTEN: `${ADDRESS}:443` });
     // Loopback carries the test's own requests. Without `counter`, nftables 1.0 merges the two ports into one value.
     const firewall = deadLink('meta l4proto udp', `ip daddr ${ADDRESS} tcp sport != 443 counter tcp dport != 443`);
     t.after(firewall.restore);
-    const publisher = await publish(t, NODE_URL, stream, { iceTransportPolicy });
+    const publisher = await publish(t, NODE_URL, stream, connection);
     assertPath(await publisher.evaluate(selectedPath));
     const browsers = LONG ? ['Chromium', 'Firefox'] : ['Chromium'];
     for (const browserName of browsers) {
-      const { path, connections } = await play(t, browserName, NODE_URL, stream, { iceTransportPolicy });
+      const { path, connections } = await play(t, browserName, NODE_URL, stream, connection);
       assertPath(path);
       assert.equal(connections, 1);
     }
