@@ -77,6 +77,8 @@ export class Player extends EventTarget {
   #startedAt = 0;
   /** @type {number | null} */
   #mediaTime = null;
+  /** WebKit without compositing has `requestVideoFrameCallback`, but never calls back. */
+  #getsFrameCallbacks = false;
   /** @type {number[]} */
   #latencies = [];
   /** @type {number[]} */
@@ -117,7 +119,7 @@ export class Player extends EventTarget {
 
   /** The capture time of the frame on screen, in milliseconds since 1970 by the stream's clock. */
   get mediaTime() {
-    const hasNoFrames = document.hidden || this.video.videoWidth === 0 || !this.video.requestVideoFrameCallback;
+    const hasNoFrames = document.hidden || this.video.videoWidth === 0 || !this.#getsFrameCallbacks;
     return (hasNoFrames && this.#hasPlayed ? this.#engine?.captureTime(null) : null) ?? this.#mediaTime;
   }
 
@@ -369,6 +371,7 @@ export class Player extends EventTarget {
     const onFrame = (_, frame) => {
       if (signal.aborted) return;
       video.requestVideoFrameCallback(onFrame);
+      this.#getsFrameCallbacks = true;
       const captured = this.#engine?.captureTime(frame);
       if (captured === undefined) return;
       this.#mediaTime = captured;
@@ -448,7 +451,7 @@ export class Player extends EventTarget {
     if (engine !== this.#engine) return;
     this.#mediaStats = stats;
     if (state === 'playing' && !this.video.paused) {
-      if (this.video.videoWidth === 0 || !this.video.requestVideoFrameCallback) this.#hold.drop();
+      if (this.video.videoWidth === 0 || !this.#getsFrameCallbacks) this.#hold.drop();
       this.#onPlaying();
     } else if (state && state !== 'playing' && this.state !== 'paused' && !this.route?.allDown) {
       this.#setState(state);
