@@ -279,7 +279,8 @@ fn loss_that_can_be_repaired_keeps_the_layer() {
         for seed in 1..6 {
             let link = Link { loss, burst_ms, seed, jitter_ms: 30.0, ..Link::new(8_000.0, 300.0) };
             let seen = World::new(link, LADDER, 1).run(120).remove(0);
-            assert!(seen.layers[2] > 108_000, "{loss} in {burst_ms} ms, seed {seed}: {seen:?}");
+            let case = format!("{loss} in {burst_ms} ms, seed {seed}: {seen:?}");
+            assert!(seen.layers[2] > 108_000 && seen.frames_dropped == 0, "{case}");
         }
     }
 }
@@ -311,7 +312,7 @@ fn a_policer_is_not_mistaken_for_loss_that_can_be_repaired() {
 fn loss_beyond_repair_gets_a_smaller_layer() {
     let mut world = World::new(Link { loss: 0.38, ..Link::new(20_000.0, 100.0) }, LADDER, 1);
     world.run(10);
-    assert!(world.viewers[0].layer < 2);
+    assert!(world.viewers[0].layer < 2 && world.viewers[0].estimator.pace(world.origin).is_none());
     world.run(30);
     world.link.loss = 0.0;
     world.run(25);
