@@ -25,6 +25,11 @@ const _: () = assert!(TRACKS_MAX <= crate::keyframes::TRACKS_MAX);
 const KEYFRAME_POLL: Duration = Duration::from_millis(50);
 /// How often the bitrate limit is sent.
 const REMB_INTERVAL: Duration = Duration::from_secs(1);
+/// After this long without a frame, the audio that is missing is not requested. It would come too
+/// late for viewers, and resume up to two seconds before the video.
+const OUTAGE: Duration = Duration::from_millis(500);
+/// How many packets str0m keeps track of for its requests, with the newest.
+const NACK_WINDOW: u8 = 101;
 
 /// An m-line of the offer.
 pub(crate) struct IncomingLine {
@@ -40,6 +45,8 @@ struct IncomingTrack {
     slot: TrackSlot,
     timeline: TrackTimeline,
     report: Option<ClockMapping>,
+    /// After an outage: the frames until lost audio is requested again.
+    frames_without_nack: u8,
 }
 
 /// A publisher's session.
@@ -51,6 +58,7 @@ pub(crate) struct Publisher {
     timeline: Timeline,
     keyframes: KeyframeScheduler,
     connected: bool,
+    last_frame: Option<Instant>,
     next_keyframe_poll: Option<Instant>,
     bitrate_max: u64,
     next_remb: Option<Instant>,
@@ -69,6 +77,7 @@ impl Publisher {
             timeline: Timeline::default(),
             keyframes: KeyframeScheduler::new(config.keyframe_interval, config.keyframe_spacing),
             connected: false,
+            last_frame: None,
             next_keyframe_poll: None,
             bitrate_max: config.publisher_bitrate_max,
             next_remb: None,
@@ -123,6 +132,8 @@ impl Publisher {
         if video {
             self.watch_keyframes(rtc, at, keyframe, data.contiguous, now);
         }
+        self.last_frame = Some(now.instant);
+        self.resume_nack(rtc, at);
         let Some(track) = self.tracks.get_mut(at) else { return Ok(()) };
         let time = media_time(data.time);
         let arrival = now.wall_at(data.network_time);
@@ -155,10 +166,33 @@ impl Publisher {
     /// some publishers, such as OBS, retransmit in the media stream itself.
     fn enable_nack(&self, rtc: &mut Rtc, mid: Mid, rid: Option<Rid>) {
         if self.lines.iter().any(|line| line.mid == mid && line.supports_nack)
+            && !self.tracks.iter().any(|track| track.mid == mid && track.frames_without_nack > 0)
             && let Some(stream) = rtc.direct_api().stream_rx_by_mid(mid, rid)
         {
             stream.suppress_nack(false);
         }
+    }
+
+    /// Stops the requests for audio once an outage has begun.
+    fn suspend_nack(&mut self, rtc: &mut Rtc, now: Instant) {
+        if self.last_frame.take_if(|at| *at + OUTAGE <= now).is_none() {
+            return;
+        }
+        for track in self.tracks.iter_mut().filter(|track| track.slot.kind == MediaKind::Audio) {
+            track.frames_without_nack = NACK_WINDOW;
+            if let Some(stream) = rtc.direct_api().stream_rx_by_mid(track.mid, track.rid) {
+                stream.suppress_nack(true);
+            }
+        }
+    }
+
+    /// Counts a frame of track `at`, and resumes its requests once they cannot reach the outage.
+    fn resume_nack(&mut self, rtc: &mut Rtc, at: usize) {
+        let suspended = self.tracks.get_mut(at).filter(|track| track.frames_without_nack > 0);
+        let Some(track) = suspended else { return };
+        track.frames_without_nack -= 1;
+        let (mid, rid) = (track.mid, track.rid);
+        self.enable_nack(rtc, mid, rid);
     }
 
     fn watch_keyframes(
@@ -203,6 +237,7 @@ impl Publisher {
             slot: TrackSlot { kind, line, rid },
             timeline: TrackTimeline::default(),
             report: None,
+            frames_without_nack: 0,
         });
         Some(self.tracks.len() - 1)
     }
@@ -229,6 +264,7 @@ impl Publisher {
             && at <= now.instant
         {
             self.next_keyframe_poll = Some(now.instant + KEYFRAME_POLL);
+            self.suspend_nack(rtc, now.instant);
             if self.sink.wants_keyframe(now.instant) {
                 self.keyframes.request();
             }

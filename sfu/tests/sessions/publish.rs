@@ -124,6 +124,19 @@ impl Publishing {
         }
     }
 
+    /// How many NACKs have come for video and for audio since the last call. Needs raw packets.
+    fn nacks(&mut self) -> [usize; 2] {
+        let mut direct = self.client.rtc.direct_api();
+        let audio = direct.stream_tx_by_mid(self.mids[0], None).unwrap().ssrc();
+        let mut counts = [0, 0];
+        for event in self.client.events.drain(..) {
+            let Event::RawPacket(packet) = event else { continue };
+            let RawPacket::RtcpRx(Rtcp::Nack(request)) = &*packet else { continue };
+            counts[usize::from(request.ssrc == audio)] += 1;
+        }
+        counts
+    }
+
     fn keyframe_requests(&mut self) -> usize {
         let requested =
             self.client.events.iter().filter(|e| matches!(e, Event::KeyframeRequest(_)));
@@ -271,21 +284,37 @@ async fn a_publisher_is_asked_for_lost_audio_only_if_it_offers_that() {
     for (n, nack) in [(1, true), (2, false)] {
         let config = with_audio_repair(false, nack).enable_raw_packets(true);
         let mut publishing = Publishing::start(&server, config, n).await;
-        let mut direct = publishing.client.rtc.direct_api();
-        let audio = direct.stream_tx_by_mid(publishing.mids[0], None).unwrap().ssrc();
         let mut requested = [0, 0];
         let end = Instant::now() + TIMEOUT;
         while requested[0] < 20 || (nack && requested[1] == 0) {
             assert!(Instant::now() < end, "{requested:?} requests for video and audio");
             publishing.client.lose_every = 4 + publishing.sent % 2;
             publishing.tick(Codec::H264, publishing.sent == 0, 2_000).await;
-            for event in publishing.client.events.drain(..) {
-                let Event::RawPacket(packet) = event else { continue };
-                let RawPacket::RtcpRx(Rtcp::Nack(request)) = &*packet else { continue };
-                requested[usize::from(request.ssrc == audio)] += 1;
-            }
+            let [video, audio] = publishing.nacks();
+            requested = [requested[0] + video, requested[1] + audio];
         }
         assert_eq!(requested[1] > 0, nack);
+    }
+}
+
+#[tokio::test]
+async fn the_audio_of_an_outage_is_not_requested_but_later_loss_is() {
+    let server = sfu(|_| {});
+    let config = with_audio_repair(false, true).enable_raw_packets(true);
+    let mut publishing = Publishing::start(&server, config, 1).await;
+    for (lose_every, ticks) in [(0, 25), (1, 100), (0, 125)] {
+        publishing.client.lose_every = lose_every;
+        for _ in 0..ticks {
+            publishing.tick(Codec::H264, publishing.sent == 0, 200).await;
+        }
+    }
+    let [video, audio] = publishing.nacks();
+    assert!(video > 0 && audio == 0, "{video} requests for video, {audio} for audio");
+    let end = Instant::now() + TIMEOUT;
+    while publishing.nacks()[1] == 0 {
+        assert!(Instant::now() < end, "lost audio is not requested again");
+        publishing.client.lose_every = 4 + publishing.sent % 2;
+        publishing.tick(Codec::H264, false, 200).await;
     }
 }
 

@@ -83,13 +83,14 @@ test('an LL-HLS player picks up a track that appears later', { concurrency: true
 test("LL-HLS players keep playing, and new ones start, after the publisher's link was down for 3 s", async () => {
   const publisher = await publishPattern(fixture, 'dead-link');
   const early = await playAll(fixture, 'dead-link', { whep: false });
-  /** For both playlists: the discontinuities listed now, and the total so far. */
+  /** For both playlists: the discontinuities listed now, the total so far, and the time at which the last resumes. */
   const discontinuities = async () => {
     const kinds = ['video', 'audio'].map(async (kind) => {
       const text = await (await fetch(`${fixture.node.url}/hls/dead-link/-/${kind}/index.m3u8`)).text();
       const listed = text.split('#EXT-X-DISCONTINUITY\n').length - 1;
       const gone = Number(text.match(/#EXT-X-DISCONTINUITY-SEQUENCE:(\d+)/)?.[1] ?? 0);
-      return { listed, all: listed + gone };
+      const [, date] = text.split('#EXT-X-DISCONTINUITY\n').at(-1).match(/DATE-TIME:(.*)/);
+      return { listed, all: listed + gone, at: Date.parse(date) };
     });
     return Promise.all(kinds);
   };
@@ -100,6 +101,8 @@ test("LL-HLS players keep playing, and new ones start, after the publisher's lin
   await until('both playlists list a discontinuity', async () =>
     (await discontinuities()).every(({ all }, n) => all > before[n].all),
   );
+  const [video, audio] = await discontinuities();
+  assert.ok(video.at - audio.at < 1500, `the audio resumes ${video.at - audio.at} ms before the video`);
   const late = await playAll(fixture, 'dead-link', { whep: false, query: { late: '1' } });
   assert.ok(
     (await discontinuities()).every(({ listed }) => listed > 0),
