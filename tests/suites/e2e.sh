@@ -43,8 +43,12 @@ run_all_specs() {
 
   # Printed afterwards, so that the two reports do not interleave.
   run_specs "${E2E_SECOND[@]}" >"$OUT/e2e-second.log" 2>&1 &
-  run_specs "${E2E_FIRST[@]}" || status=1
-  wait $! || status=1
+  local second=$!
+  run_specs "${E2E_FIRST[@]}" | tee "$OUT/e2e-first.log" || status=1
+  wait "$second" || status=1
   cat "$OUT/e2e-second.log"
-  run_specs "${rest[@]}" && return "$status"
+  run_specs "${rest[@]}" || status=1
+  # Again at the end, where a reader looks.
+  sed --separate --quiet '/failing tests:/,$p' "$OUT"/e2e-{first,second}.log | sed 's/^/  | /'
+  return "$status"
 }
