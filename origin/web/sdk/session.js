@@ -83,6 +83,9 @@ export class Session {
       this.#candidates.push(candidate);
       this.#trickle();
     });
+    pc.addEventListener('icecandidateerror', ({ url, errorCode }) => {
+      if (errorCode === 401) console.warn(`the TURN server ${url} refuses the password that the node gave`);
+    });
   }
 
   /**

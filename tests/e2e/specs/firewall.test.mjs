@@ -2,6 +2,7 @@
 // `tests/run long firewall` adds Firefox, and coturn with the node's expiring passwords.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
+import fs from 'node:fs';
 import { after, before, test } from 'node:test';
 import { deadLink } from '../lib/badlink.mjs';
 import { launch, open, waitUntilLive } from '../lib/browser.mjs';
@@ -12,7 +13,7 @@ import { LONG } from '../lib/options.mjs';
 import { Program } from '../lib/processes.mjs';
 import { keepConnections, selectedPath, serveReportingPage } from '../lib/reports.mjs';
 import { scratchFolder } from '../lib/services.mjs';
-import { until } from '../lib/wait.mjs';
+import { OUT, until } from '../lib/wait.mjs';
 
 /** Browsers and TURN servers refuse peers on loopback. */
 const ADDRESS = '203.0.113.1';
@@ -125,7 +126,7 @@ test('the TURN server is named to those who may play, unless sharing is off', as
 });
 
 if (LONG) {
-  test("coturn takes the node's expiring passwords", async (t) => {
+  test("coturn takes the node's expiring passwords, and a page says if the secrets differ", async (t) => {
     const secret = 'shared with coturn';
     const options = `-n -L ${ADDRESS} -r test --no-tls --no-dtls --no-cli -l stdout --use-auth-secret`.split(' ');
     const files = ['--pidfile', `${scratchFolder()}/pid`, '--userdb', `${scratchFolder()}/users`];
@@ -139,5 +140,16 @@ if (LONG) {
     await publish(t, node.url, 'outside', { iceTransportPolicy: 'relay' });
     const { path } = await play(t, 'Chromium', node.url, 'outside', { iceTransportPolicy: 'relay' });
     assert.deepEqual([path.type, path.protocol], ['relay', 'udp']);
+
+    const mistaken = await start(t, 'firewall-mistaken', {
+      HEADWATER_WEBRTC__ICE_SERVERS: `turn:${ADDRESS}:3478`,
+      HEADWATER_WEBRTC__TURN_SECRET: 'not shared with coturn',
+    });
+    const page = await open(browser, 'firewall-mistaken', `${mistaken.url}/publish/a?${PATTERN}`, {
+      before: `(${keepConnections})({ iceTransportPolicy: 'relay' })`,
+    });
+    t.after(() => page.context().close());
+    const log = () => fs.readFileSync(`${OUT}/firewall-mistaken.console.log`, 'utf8');
+    await until('the page warns', () => log().includes('refuses the password'));
   });
 }
