@@ -7,7 +7,7 @@ import path from 'node:path';
 import { after, before, test } from 'node:test';
 import { launch, open, read, waitForAudio, waitForFrames } from '../lib/browser.mjs';
 import { publishWhip } from '../lib/encoders.mjs';
-import { startCluster } from '../lib/node.mjs';
+import { startCluster, startNode } from '../lib/node.mjs';
 import { openSite } from '../lib/library.mjs';
 import { STRICT } from '../lib/options.mjs';
 import { servePlayers } from '../lib/players.mjs';
@@ -146,43 +146,83 @@ test('a player continues from the next node when its own dies', async () => {
   assert.deepEqual(page.failures, []);
 });
 
-test('with a standby session, WHEP continues without a handshake', async (t) => {
-  await encoder.kill();
+/** Replaces the nodes by an origin and two relays, and plays from the first of them, which are listed relays first. */
+async function playWithStandby(t, name) {
+  if (encoder?.alive) await encoder.kill();
   for (const node of nodes) await node.kill();
-  nodes = await startCluster('standby', 3, { env: { HEADWATER_WEBRTC__STANDBY: 'true' } });
-  const [first, owner, third] = nodes;
-  encoder = publishWhip('standby-encoder', owner, STREAM);
+  const env = { HEADWATER_WEBRTC__STANDBY: 'true' };
+  const owner = await startNode(`${name}-origin`, { env });
+  nodes = [owner];
+  for (const relay of [`${name}-1`, `${name}-2`]) {
+    nodes.unshift(await startNode(relay, { env, args: ['--name', relay], join: owner, relay: true }));
+  }
+  encoder = publishWhip(`${name}-encoder`, owner, STREAM);
   await owner.live(STREAM);
   const players = await servePlayers();
   t.after(players.stop);
-  const servers = [first, third, owner].map(({ url }) => url).join(',');
-  const site = { browser, players, node: owner };
-  const page = await openSite(site, 'standby', { src: `${first.url}/${STREAM}`, servers, protocol: 'webrtc' });
+  const attributes = { src: `${nodes[0].url}/${STREAM}`, servers: nodes.map(({ url }) => url), protocol: 'webrtc' };
+  const page = await openSite({ browser, players, node: owner }, name, attributes);
+  t.after(() => page.context().close());
   await waitForFrames(page, 'whep', { frames: 60 });
-  const viewersAt = async (node) =>
-    (await node.api('/api/v1/sessions')).sessions.filter(({ role }) => role === 'viewer');
+  return page;
+}
+
+const viewersAt = async (node) => (await node.api('/api/v1/sessions')).sessions.filter(({ role }) => role === 'viewer');
+const standbyAt = (node) =>
+  until('a standby has connected', async () => (await viewersAt(node)).find(({ bytes_out: bytes }) => bytes > 1000));
+
+/** Waits until WHEP plays from `node`, and returns the session that has its frames. */
+async function sessionPlayedAt(page, node) {
+  await until('the player has moved', async () => (await nodeOf(page, 'whep')) === node.url);
+  await waitForFrames(page, 'whep', { frames: 60 });
+  await waitForAudio(page, 'whep');
+  return until('a session has frames', async () => (await viewersAt(node)).find(({ frames_out: sent }) => sent > 0));
+}
+
+test('with a standby session, WHEP continues without a handshake', async (t) => {
+  const page = await playWithStandby(t, 'standby');
+  const [first, second, owner] = nodes;
   const freezes = {};
   for (const [signal, node, next] of [
-    ['SIGKILL', first, third],
-    ['SIGSTOP', third, owner],
+    ['SIGKILL', first, second],
+    ['SIGSTOP', second, owner],
   ]) {
-    const standby = await until('a standby has connected', async () =>
-      (await viewersAt(next)).find(({ bytes_out: bytes }) => bytes > 1000),
-    );
+    const standby = await standbyAt(next);
     await waitForFrames(page, 'whep', { frames: 45 });
     assert.equal((await viewersAt(next))[0].frames_out, 0);
     assert.equal((await next.api(`/api/v1/streams/${STREAM}`)).viewers, 0);
     const since = Date.now();
     node.program.child.kill(signal);
-    await until('the player has moved', async () => (await nodeOf(page, 'whep')) === next.url);
-    await waitForFrames(page, 'whep', { frames: 60 });
-    await waitForAudio(page, 'whep');
-    const [{ id, frames_out: frames }] = await viewersAt(next);
-    assert.ok(id === standby.id && frames > 0, 'it plays the session that stood by');
+    assert.equal((await sessionPlayedAt(page, next)).id, standby.id, 'it plays the session that stood by');
     const shown = await page.evaluate(() => window.seen.frames.map(([at]) => at));
     freezes[signal] = Math.max(...shown.map((at, i) => (at > since ? at - shown[i - 1] : 0)));
   }
   report('failover-standby', freezes);
   if (STRICT) assert.ok(Math.max(...Object.values(freezes)) < STANDBY_BOUND_MS);
+  assert.deepEqual(page.failures, []);
+});
+
+test('a player whose standby is refused its media opens a new session', async (t) => {
+  const page = await playWithStandby(t, 'refused');
+  const [first, second] = nodes;
+  const standby = await standbyAt(second);
+  const statusOf = async (id, method) =>
+    (await fetch(`${second.url}/whep/${STREAM}/-/${id}/resume`, { method })).status;
+  assert.equal(await statusOf(standby.id, 'GET'), 405);
+  assert.equal(await statusOf('0'.repeat(standby.id.length), 'POST'), 404);
+  await page.route('**/resume', (route) => route.fulfill({ status: 503 }));
+  await first.kill();
+  assert.notEqual((await sessionPlayedAt(page, second)).id, standby.id);
+  await until('the standby is ended', async () => (await viewersAt(second)).length === 1);
+  assert.deepEqual(page.failures, []);
+});
+
+test("a player whose standby's node fails with its own goes on to a third", async (t) => {
+  const page = await playWithStandby(t, 'both');
+  const [first, second, owner] = nodes;
+  await standbyAt(second);
+  second.program.child.kill('SIGSTOP');
+  await first.kill();
+  await sessionPlayedAt(page, owner);
   assert.deepEqual(page.failures, []);
 });
