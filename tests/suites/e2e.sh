@@ -20,8 +20,9 @@ run_e2e() {
   fi
 }
 
+# What was installed and built is flushed first, or the nodes' own writes would wait for it.
 prepare_e2e() {
-  step "set up e2e" setup_e2e && build_node
+  step "set up e2e" setup_e2e && build_node && sync
 }
 
 list_specs() {

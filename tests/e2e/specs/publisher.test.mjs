@@ -82,7 +82,12 @@ test('a page stops at once when another takes over its stream, on any node', asy
       continue;
     }
     const last = pages.at(-2);
-    await until('the previous page has stopped', async () => (await phase(last)) === 'failed', TAKEOVER_MS);
+    const hasStopped = async () => {
+      const states = JSON.stringify(await Promise.all(pages.map(publisherOf)));
+      assert.equal(await phase(last), 'failed', `${states}\n${node.program.log()}`);
+      return true;
+    };
+    await until('the previous page has stopped', hasStopped, TAKEOVER_MS);
     await sleep(RECONNECT_MS);
     const message = 'Someone else has taken the stream over.';
     assert.deepEqual(await publisherOf(last), { phase: 'failed', message });
