@@ -13,7 +13,7 @@ export const ROOT = path.resolve(import.meta.dirname, '../../..');
 export const BINARY = process.env.E2E_HEADWATER ?? path.join(TARGET, 'debug/headwater');
 /** WebRTC uses one port per worker, counting up from the configured one. */
 export const WEBRTC_PORTS = 8;
-const FAVOUR = path.join(import.meta.dirname, 'favour');
+export const FAVOUR = path.join(import.meta.dirname, 'favour');
 let nextPort = 21_000 + (process.pid % 1000) * 10;
 
 function freeTcp(port) {

@@ -7,7 +7,7 @@ import { launch } from '../lib/browser.mjs';
 import { publishFile, publishRtmp } from '../lib/encoders.mjs';
 import { publishPattern, useFixture } from '../lib/fixture.mjs';
 import { viewerLink } from '../lib/longlink.mjs';
-import { ports } from '../lib/node.mjs';
+import { FAVOUR, ports } from '../lib/node.mjs';
 import { openPlayer, servePlayers } from '../lib/players.mjs';
 import { Program, busyLoops } from '../lib/processes.mjs';
 import { ffmpeg, scratchFolder } from '../lib/services.mjs';
@@ -31,20 +31,22 @@ after(() => players?.stop());
 
 const playlistOf = (stream, base = fixture.node.url) => `${base}/hls/${stream}/index.m3u8`;
 
-/** The latency of each frame in the first seconds of a player that starts at a random moment. */
+/** A player that starts at a random moment: its time to the first frame, and the latency of each in the first seconds. */
 async function latenciesOf(player, stream) {
   const page = await openPlayer(fixture.browser, players, player);
   await sleep(Math.random() * SEGMENT_MS);
   const given = [player, playlistOf(stream), { observeMs: 3000, timeoutMs: 15_000 }];
-  const { delays } = await page.evaluate((all) => window.watch(...all), given);
+  const { delays, frames, began } = await page.evaluate((all) => window.watch(...all), given);
   await page.context().close();
   assert.ok(delays.length > 0, `${player} shows frames`);
-  return delays;
+  return { delays, firstFrameMs: Math.round(frames[0][0] - began) };
 }
 
 function reportLatencies(name, starts) {
-  const [p50, p95] = [0.5, 0.95].map((share) => percentile(starts.flat(), share));
-  report(name, { p50, p95, starts: starts.map((one) => percentile(one, 0.5)) });
+  const all = starts.flatMap(({ delays }) => delays);
+  const [p50, p95] = [0.5, 0.95].map((share) => percentile(all, share));
+  const latencies = starts.map(({ delays }) => percentile(delays, 0.5));
+  report(name, { p50, p95, latencies, firstFrameMs: starts.map((start) => start.firstFrameMs) });
   return p95;
 }
 
@@ -77,7 +79,7 @@ async function startMediaMtx(t) {
   const off = ['rtsp', 'webrtc', 'srt'].map((protocol) => `${protocol}: no`);
   const settings = [`rtmpAddress: 127.0.0.1:${rtmp}`, `hlsAddress: 127.0.0.1:${hls}`, 'hlsAlwaysRemux: yes'];
   fs.writeFileSync(file, [...off, ...settings, 'paths: { all_others: }'].join('\n'));
-  const program = new Program('stock-mediamtx', 'mediamtx', [file]);
+  const program = new Program('stock-mediamtx', FAVOUR, ['mediamtx', file]);
   t.after(() => program.stop());
   await until('MediaMTX listens', () => fetch(`http://127.0.0.1:${hls}/`));
   return { rtmp, url: `http://127.0.0.1:${hls}` };

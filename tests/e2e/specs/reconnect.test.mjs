@@ -89,7 +89,10 @@ test("LL-HLS players keep playing, and new ones start, after the publisher's lin
       const text = await (await fetch(`${fixture.node.url}/hls/dead-link/-/${kind}/index.m3u8`)).text();
       const listed = text.split('#EXT-X-DISCONTINUITY\n').length - 1;
       const gone = Number(text.match(/#EXT-X-DISCONTINUITY-SEQUENCE:(\d+)/)?.[1] ?? 0);
-      const [, date] = text.split('#EXT-X-DISCONTINUITY\n').at(-1).match(/DATE-TIME:(.*)/);
+      const [, date] = text
+        .split('#EXT-X-DISCONTINUITY\n')
+        .at(-1)
+        .match(/DATE-TIME:(.*)/);
       return { listed, all: listed + gone, at: Date.parse(date) };
     });
     return Promise.all(kinds);
