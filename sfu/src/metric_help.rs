@@ -29,6 +29,7 @@ pub const METRICS: &[(&str, &str)] = &[
     ),
     (
         "headwater_webrtc_turn_refused_total",
-        "Requests that the built-in TURN server refused, by reason: login or peer.",
+        "Requests that the built-in TURN server refused, by reason: login, or peer, which is normal: \
+         browsers ask for each of the node's addresses.",
     ),
 ];

@@ -64,6 +64,15 @@ fn check(config: &Tree, findings: &mut Findings) {
         "webrtc.listen",
         "is a loopback address, which clients cannot reach at webrtc.public_addresses",
     );
+    for (at, server) in webrtc.ice_servers.iter().enumerate() {
+        // Not quoted: it may hold a password.
+        let message = format!(
+            "item {} is left out, since browsers refuse it: write it like \"turn:HOST:3478\" or \
+             \"turn:HOST:3478?transport=tcp\", without \"//\" or \"@\"",
+            at + 1
+        );
+        findings.warn_if(!server.is_well_formed(), "webrtc.ice_servers", &message);
+    }
     let needs_secret = webrtc.ice_servers.iter().any(IceServer::needs_login);
     findings.error_if(
         needs_secret && webrtc.turn_secret.is_none(),

@@ -4,6 +4,7 @@ use std::fmt;
 
 use headwater_config::Item;
 use headwater_sfu::TurnLogin;
+use http::uri::Authority;
 
 /// A STUN or TURN server: a URI. For TURN, a user name and a credential may follow, separated by
 /// spaces: `turn:turn.example.org:3478?transport=udp alice secret`.
@@ -35,6 +36,19 @@ impl IceServer {
 
     pub(crate) fn with_login(uri: String, login: TurnLogin) -> Self {
         Self { uri, login: Some((login.username, login.password)) }
+    }
+
+    /// Whether the URI has the form of RFC 7064 and 7065. Browsers refuse a list with any other.
+    pub(crate) fn is_well_formed(&self) -> bool {
+        let (scheme, rest) = self.uri.split_once(':').unwrap_or_default();
+        let transports = ["?transport=udp", "?transport=tcp"].into_iter();
+        let mut without_query = transports.filter_map(|query| rest.strip_suffix(query));
+        let address = without_query.next().filter(|_| scheme.starts_with("turn")).unwrap_or(rest);
+        address.parse::<Authority>().is_ok_and(|authority| {
+            let host = authority.host();
+            let has_port = authority.port_u16().is_some_and(|port| port > 0);
+            !host.is_empty() && !address.contains('@') && (has_port || host == address)
+        })
     }
 
     /// Whether it is a TURN server without a login.
@@ -92,6 +106,26 @@ mod tests {
     use headwater_config::{Input, Value as _};
 
     use super::*;
+
+    #[test]
+    fn uris_that_browsers_refuse_are_noticed() {
+        let is_well_formed = |uri| IceServer::parse(uri).unwrap().is_well_formed();
+        for good in ["stun:a.example", "turns:a:443?transport=tcp", "turn:[::1]:3478", "turn:[::1]"]
+        {
+            assert!(is_well_formed(good), "{good}");
+        }
+        for bad in [
+            "turn://a:3478",
+            "turn:a:99999",
+            "turn:a:0",
+            "turn::3478",
+            "turn:a?transport=tpc",
+            "stun:a?transport=udp",
+            "turn:bob:secret@a:3478",
+        ] {
+            assert!(!is_well_formed(bad), "{bad}");
+        }
+    }
 
     #[test]
     fn servers_become_links_with_their_logins() {

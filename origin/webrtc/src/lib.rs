@@ -85,7 +85,8 @@ impl WebRtcService {
         let now = SystemTime::UNIX_EPOCH + Duration::from_micros(micros.max(0).cast_unsigned());
         let secret = self.config.turn_secret.as_ref();
         let login = secret.map(|secret| TurnLogin::new(secret.0.as_bytes(), user, now));
-        let listed = self.config.ice_servers.iter().map(|server| server.or_login(login.as_ref()));
+        let usable = self.config.ice_servers.iter().filter(|server| server.is_well_formed());
+        let listed = usable.map(|server| server.or_login(login.as_ref()));
         listed.chain(self.tls_port.get().and_then(|port| port.turn_server(request, user))).collect()
     }
 

@@ -125,6 +125,14 @@ test('the TURN server is named to those who may play, unless sharing is off', as
   assert.equal(await serversOf(closed), null);
 });
 
+test('a server whose address browsers refuse is left out, with a warning', async (t) => {
+  const servers = 'turn:bob:hunter2@a.test bob hunter2, stun:b.test';
+  const node = await start(t, 'firewall-malformed', { HEADWATER_WEBRTC__ICE_SERVERS: servers });
+  assert.equal(await serversOf(node), '<stun:b.test>; rel="ice-server"');
+  assert.match(node.program.log(), /item 1 is left out/);
+  assert.doesNotMatch(node.program.log(), /hunter2/);
+});
+
 if (LONG) {
   test("coturn takes the node's expiring passwords, and a page says if the secrets differ", async (t) => {
     const secret = 'shared with coturn';
