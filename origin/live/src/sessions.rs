@@ -186,6 +186,7 @@ impl Shared {
     fn remove(&self, id: SessionId) {
         let Some((_, entry)) = self.sessions.remove(&id) else { return };
         self.report(SessionChange::Ended, id, &entry);
+        entry.gauge().decrement(1.0);
         if entry.connected && entry.info.role == Role::Viewer {
             self.viewers.remove_if_mut(&entry.info.stream, |_, count| {
                 *count -= 1;
@@ -202,6 +203,7 @@ struct Entry {
     subject: Option<String>,
     since: WallTime,
     connected: bool,
+    is_standby: bool,
     loss: Option<f64>,
     counters: Arc<SessionCounters>,
     kicked: CancellationToken,
@@ -300,6 +302,21 @@ impl Sessions {
         self.shared.sessions.entry(id).and_modify(|entry| entry.loss = Some(loss));
     }
 
+    /// Whether it is a viewer's second session, which gets no media until the first one fails.
+    #[must_use]
+    pub fn is_standby(&self, id: SessionId) -> bool {
+        self.shared.sessions.get(&id).is_some_and(|entry| entry.is_standby)
+    }
+
+    /// Records [`Self::is_standby`].
+    pub fn set_standby(&self, id: SessionId, is_standby: bool) {
+        self.shared.sessions.entry(id).and_modify(|entry| {
+            entry.gauge().decrement(1.0);
+            entry.is_standby = is_standby;
+            entry.gauge().increment(1.0);
+        });
+    }
+
     /// The number of sessions.
     #[must_use]
     pub fn count(&self) -> usize {
@@ -321,6 +338,7 @@ impl Sessions {
             subject: ticket.as_ref().and_then(|it| it.grant().subject()).map(str::to_owned),
             since,
             connected: false,
+            is_standby: false,
             loss: None,
             counters: Arc::clone(&counters),
             kicked: kicked.clone(),
@@ -334,8 +352,8 @@ impl Sessions {
             metrics::counter!("headwater_sessions_refused_total", "reason" => "limit").increment(1);
             return Err(OpenError::Full(used));
         }
+        entry.gauge().increment(1.0);
         self.shared.sessions.insert(id, entry);
-        gauge(&info).increment(1.0);
         Ok(SessionHandle { registry: self.clone(), id, info, counters, kicked, ticket })
     }
 
@@ -400,10 +418,11 @@ impl Entry {
             frames_dropped: read(&self.counters.frames_dropped),
         }
     }
-}
 
-fn gauge(info: &SessionInfo) -> metrics::Gauge {
-    metrics::gauge!("headwater_sessions", "role" => info.role.as_str(), "protocol" => info.protocol)
+    fn gauge(&self) -> metrics::Gauge {
+        let role = if self.is_standby { "standby" } else { self.info.role.as_str() };
+        metrics::gauge!("headwater_sessions", "role" => role, "protocol" => self.info.protocol)
+    }
 }
 
 /// An open session. Dropping it removes the session from the registry.
@@ -460,7 +479,6 @@ impl SessionHandle {
 impl Drop for SessionHandle {
     fn drop(&mut self) {
         self.registry.shared.remove(self.id);
-        gauge(&self.info).decrement(1.0);
     }
 }
 

@@ -103,7 +103,7 @@ fn description(stream: &Value, sessions: &Value) -> String {
         out += &format!(
             "  {} {:<9} {:<5} {} since {}, {} kB in, {} kB out, {} dropped\n",
             text(session, "id"),
-            text(session, "role"),
+            if session["standby"] == true { "standby" } else { text(session, "role") },
             text(session, "protocol"),
             text(session, "peer"),
             text(session, "since"),

@@ -190,6 +190,13 @@ export class Session {
     await request((this.#location ?? '').replace(/\?|$/, '/resume$&'), { method: 'POST', signal });
   }
 
+  /** Whether the node still has the session; null if it does not answer. */
+  async exists() {
+    const options = { cache: /** @type {const} */ ('no-store'), signal: AbortSignal.timeout(QUERY_TIMEOUT_MS) };
+    const answer = await fetch(this.#location ?? '', options).catch(() => null);
+    return answer && answer.status < 500 ? answer.status !== 404 : null;
+  }
+
   /** The session's URL on the node, once it exists. */
   get location() {
     return this.#location?.split('?')[0] ?? null;

@@ -39,7 +39,6 @@ struct Entry {
     feed: CancellationToken,
     /// The feed was deleted and no new one has been requested.
     feed_deleted: bool,
-    is_standby: bool,
 }
 
 impl WebRtcSessions {
@@ -83,9 +82,7 @@ impl WebRtcSessions {
         selector: Option<Arc<LayerSelector>>,
     ) {
         let feed = CancellationToken::new();
-        let entry =
-            Entry { stream, protocol, selector, feed, feed_deleted: false, is_standby: false };
-        self.open.insert(id, entry);
+        self.open.insert(id, Entry { stream, protocol, selector, feed, feed_deleted: false });
     }
 
     pub(crate) fn remove(&self, id: SessionId) {
@@ -103,16 +100,6 @@ impl WebRtcSessions {
 
     pub(crate) fn selector(&self, id: SessionId) -> Option<Arc<LayerSelector>> {
         self.open.get(&id)?.selector.clone()
-    }
-
-    pub(crate) fn is_standby(&self, id: SessionId) -> bool {
-        self.open.get(&id).is_some_and(|entry| entry.is_standby)
-    }
-
-    pub(crate) fn set_standby(&self, id: SessionId, is_standby: bool) {
-        if let Some(mut entry) = self.open.get_mut(&id) {
-            entry.is_standby = is_standby;
-        }
     }
 
     /// Allows event feeds again after a delete. False for an unknown session.

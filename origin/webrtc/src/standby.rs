@@ -4,11 +4,11 @@
 use axum::response::{IntoResponse as _, Response};
 use headwater_http::{Problem, params};
 use headwater_media::{SessionId, StreamName};
-use headwater_sfu::Sfu;
+use headwater_sfu::{Sfu, SfuError};
 use http::{Method, StatusCode};
 
 use crate::reply;
-use crate::signalling::Request;
+use crate::signalling::{Request, sfu_problem};
 
 /// The last path segment of the URL that resumes a session.
 pub(crate) const PATH: &str = "resume";
@@ -18,9 +18,15 @@ pub(crate) fn is_requested(request: &Request) -> bool {
     params::flag(&request.parts, "standby")
 }
 
+/// A draining node still takes viewers, who may have no other, but no standby.
+pub(crate) fn admit(request: &Request) -> Result<(), Problem> {
+    let is_refused = is_requested(request) && request.context.is_draining();
+    if is_refused { Err(sfu_problem(SfuError::ShuttingDown)) } else { Ok(()) }
+}
+
 pub(crate) fn set(request: &Request, sfu: &Sfu, session: SessionId, is_standby: bool) {
     sfu.set_standby(session, is_standby);
-    request.service.sessions.set_standby(session, is_standby);
+    request.context.sessions.set_standby(session, is_standby);
 }
 
 /// Handles `…/{session}/resume`.

@@ -62,6 +62,7 @@ pub(crate) async fn play(
     step("find-stream");
     let context = &request.context;
     let sfu = request.sfu()?;
+    standby::admit(request)?;
     let wait: Option<u32> = params::number(&request.parts, "wait", "a whole number of seconds")?;
     let wait = Duration::from_secs(wait.unwrap_or(0).into()).min(WAIT_MAX);
     let target: Option<u32> =
@@ -414,13 +415,17 @@ async fn supervise(
                 if let Some(why) = playback.reconnect_reason(Instant::now()) && let Some(sfu) = sfu.upgrade() {
                     sfu.close(id, CloseReason::Renegotiate(why.into())).await;
                 }
+                let is_standby = !is_counted && context.sessions.is_standby(id);
+                if is_standby && context.is_draining() && let Some(sfu) = sfu.upgrade() {
+                    sfu.close(id, CloseReason::Requested).await;
+                }
                 let stats = sfu.upgrade().and_then(|sfu| sfu.session(id));
                 if let Some(stats) = stats {
                     count(&stats, &session);
                     if stats.connected && !std::mem::replace(&mut connected, true) {
                         ticks = aligned_interval(context.clock.now());
                     }
-                    if connected && !is_counted && !service.sessions.is_standby(id) {
+                    if connected && !is_counted && !is_standby {
                         is_counted = true;
                         session.connected();
                     }

@@ -3,11 +3,12 @@
 // Each new node has had no viewer of the stream, so it subscribes only then.
 // `tests/run long goals` enforces the documented freeze times.
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import path from 'node:path';
 import { after, before, test } from 'node:test';
 import { launch, open, read, waitForAudio, waitForFrames } from '../lib/browser.mjs';
 import { publishWhip } from '../lib/encoders.mjs';
-import { startCluster, startNode } from '../lib/node.mjs';
+import { BINARY, startCluster, startNode } from '../lib/node.mjs';
 import { openSite } from '../lib/library.mjs';
 import { STRICT } from '../lib/options.mjs';
 import { servePlayers } from '../lib/players.mjs';
@@ -100,6 +101,16 @@ function watch() {
   };
 }
 
+/** Runs in the page: a connection that has come up never reports its loss. */
+function neverFails() {
+  const { get } = Object.getOwnPropertyDescriptor(RTCPeerConnection.prototype, 'connectionState');
+  Object.defineProperty(RTCPeerConnection.prototype, 'connectionState', {
+    get() {
+      return get.call(this).replace(/disconnected|failed/, 'connected');
+    },
+  });
+}
+
 /** The address of the node that a player plays from. */
 const nodeOf = (page, which) => page.evaluate((name) => window.playerOf(name).player.route.server.url, which);
 
@@ -171,6 +182,12 @@ const viewersAt = async (node) => (await node.api('/api/v1/sessions')).sessions.
 const standbyAt = (node) =>
   until('a standby has connected', async () => (await viewersAt(node)).find(({ bytes_out: bytes }) => bytes > 1000));
 
+/** The node's metric of WHEP sessions with a role. */
+async function sessionsAt(node, role) {
+  const metrics = await (await fetch(`${node.url}/metrics`)).text();
+  return Number(metrics.split(`headwater_sessions{role="${role}",protocol="whep"} `)[1].split('\n')[0]);
+}
+
 /** Waits until WHEP plays from `node`, and returns the session that has its frames. */
 async function sessionPlayedAt(page, node) {
   await until('the player has moved', async () => (await nodeOf(page, 'whep')) === node.url);
@@ -191,9 +208,14 @@ test('with a standby session, WHEP continues without a handshake', async (t) => 
     await waitForFrames(page, 'whep', { frames: 45 });
     assert.equal((await viewersAt(next))[0].frames_out, 0);
     assert.equal((await next.api(`/api/v1/streams/${STREAM}`)).viewers, 0);
+    assert.deepEqual(
+      [standby.standby, await sessionsAt(next, 'standby'), await sessionsAt(next, 'viewer')],
+      [true, 1, 0],
+    );
     const since = Date.now();
     node.program.child.kill(signal);
     assert.equal((await sessionPlayedAt(page, next)).id, standby.id, 'it plays the session that stood by');
+    assert.deepEqual([await sessionsAt(next, 'standby'), await sessionsAt(next, 'viewer')], [0, 1]);
     const shown = await page.evaluate(() => window.seen.frames.map(([at]) => at));
     freezes[signal] = Math.max(...shown.map((at, i) => (at > since ? at - shown[i - 1] : 0)));
   }
@@ -225,4 +247,27 @@ test("a player whose standby's node fails with its own goes on to a third", asyn
   await first.kill();
   await sessionPlayedAt(page, owner);
   assert.deepEqual(page.failures, []);
+});
+
+test('a draining node ends its standby sessions, and takes no new ones', async (t) => {
+  await playWithStandby(t, 'drained');
+  const [, second, owner] = nodes;
+  await standbyAt(second);
+  execFileSync(BINARY, ['cluster', 'drain', second.name, '--api', owner.url]);
+  await until('the standby is ended', async () => (await viewersAt(second)).length === 0);
+  const offer = { method: 'POST', headers: { 'content-type': 'application/sdp' }, body: 'v=0\r\n' };
+  assert.equal((await fetch(`${second.url}/whep/${STREAM}?standby=1`, offer)).status, 503);
+  await standbyAt(owner);
+});
+
+test('a player opens a new session when its only node has restarted, before the browser gives up', async (t) => {
+  const node = await startNode('restarted', { command: 'demo' });
+  t.after(() => node.kill());
+  const { name } = await until('the demo is live', async () => (await node.api('/api/v1/streams')).streams[0]);
+  const page = await open(browser, 'restarted', `${node.url}/play/${name}?protocol=webrtc`, { before: neverFails });
+  t.after(() => page.context().close());
+  await waitForFrames(page, 'whep');
+  await node.program.kill();
+  await node.restart();
+  await sessionPlayedAt(page, node);
 });

@@ -40,6 +40,8 @@ struct ListedSession {
     /// The token's `sub` or the user's name; only for operators.
     #[serde(skip_serializing_if = "Option::is_none")]
     subject: Option<String>,
+    /// Whether it is a viewer's idle second session, which is no viewer itself.
+    standby: bool,
 }
 
 async fn list(site: Arc<Site>, call: Call) -> Result<Json<SessionList>, Problem> {
@@ -50,6 +52,7 @@ async fn list(site: Arc<Site>, call: Call) -> Result<Json<SessionList>, Problem>
     let total = all.len();
     let sessions = all.into_iter().take(limit).map(|session| ListedSession {
         subject: site.app.sessions.subject(session.id).filter(|_| call.is_operator()),
+        standby: site.app.sessions.is_standby(session.id),
         session: SessionView::of(session, call.is_operator()),
     });
     Ok(Json(SessionList { sessions: sessions.collect(), total }))
