@@ -17,8 +17,6 @@ import { nextEvent, pause } from './waiting.js';
 /** Browsers need this much media ahead to start, and stall with less than the second. */
 const START_SECONDS = 0.2;
 const STARVED_SECONDS = 0.15;
-/** After a hole, more than one part must be there, so that the next has time to come. */
-const AFTER_HOLE_PARTS = 1.5;
 /** Without a part for this long, the publisher counts as away. */
 const NO_PARTS_MS = 2500;
 /** How long a rendition that failed to start is avoided. */
@@ -247,7 +245,7 @@ export class HttpEngine {
   #rangeAfterHole(latestWall) {
     const range = this.#ranges().at(-1);
     if (!range || !this.#isPlaced || !this.#isStarved()) return null;
-    const isEnough = range.end - range.start >= Math.max(START_SECONDS, (AFTER_HOLE_PARTS * this.#partMs) / 1000);
+    const isEnough = range.end - range.start >= START_SECONDS + this.#partMs / 1000;
     const wall = this.#tracks[0].timeline.wallOf(range.start) ?? Infinity;
     return isEnough && range.start > this.#context.video.currentTime && wall <= latestWall ? range : null;
   }
