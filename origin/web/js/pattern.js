@@ -137,6 +137,7 @@ export function startPattern(options) {
     frame += 1;
     // Firefox has `requestFrame` on the stream, not the track.
     (video.requestFrame ? video : stream).requestFrame?.();
+    ticker.postMessage('done');
   };
   ticker.postMessage(options.fps);
   const tone = options.withAudio ? startTone() : null;
