@@ -145,10 +145,11 @@ export class Publisher {
     this.#ids = [];
     let tries = 0;
     let published = false;
+    let isUnexplained = false;
     while (!run.signal.aborted) {
       this.#setPhase(tries === 0 ? 'connecting' : 'retrying', this.message);
       // Another publisher may have taken over while this one was disconnected.
-      if (published && tries > 0 && (await this.#isReplaced(run.signal))) {
+      if (published && (tries > 0 || isUnexplained) && (await this.#isReplaced(run.signal))) {
         if (!run.signal.aborted) this.#fail(TAKEN_OVER);
         return;
       }
@@ -159,25 +160,17 @@ export class Publisher {
         const { reached } = session;
         this.#setPhase('retrying', reached ? 'Connection lost, reconnecting' : UNREACHED);
         published ||= reached;
-        // A publisher that never had the stream cannot have been replaced.
-        const firstCheck = published && this.#isReplaced(run.signal);
-        const endReason = await session.fetchEndReason();
-        let replaced = await firstCheck;
-        const kicked = endReason === 'session-kicked';
-        const takenOver = endReason === 'session-replaced';
-        for (let polls = 0; takenOver && replaced === false && polls < TAKEOVER_POLLS; polls += 1) {
-          await pause(TAKEOVER_POLL_MS, run.signal);
-          if (run.signal.aborted) break;
-          replaced = await this.#isReplaced(run.signal);
-        }
+        let end = await this.#askWhyLost(session, published, run.signal);
+        // Probe first: an offer to a dead host would wait for its full timeout.
+        const isUp = !end.final && reached && (await lives(this.#server, PROBE_MS * 2));
+        if (isUp && !end.reason) end = await this.#askWhyLost(session, published, run.signal);
         if (run.signal.aborted) break;
-        if (kicked || (replaced ?? takenOver)) {
-          this.#fail(kicked ? KICKED : TAKEN_OVER);
+        if (end.final) {
+          this.#fail(end.final);
           return;
         }
-        // Probe first: an offer to a dead host would wait for its full timeout.
-        if (!reached || !(await lives(this.#server, PROBE_MS * 2))) this.#nextServer();
-        if (run.signal.aborted) break;
+        if (!isUp) this.#nextServer();
+        isUnexplained = !isUp && !end.reason;
         tries = 0;
         this.reconnects += 1;
       } catch (error) {
@@ -205,6 +198,26 @@ export class Publisher {
         if (!run.signal.aborted) this.#close();
       }
     }
+  }
+
+  /**
+   * Asks the node about a lost session. `reason` is empty if it gives none in time, and `final` is the message if the
+   * page must not reconnect.
+   * @param {Session} session
+   * @param {boolean} published a publisher that never had the stream cannot have been replaced
+   * @param {AbortSignal} signal
+   */
+  async #askWhyLost(session, published, signal) {
+    const firstCheck = published && this.#isReplaced(signal);
+    const reason = await session.fetchEndReason();
+    if (reason === 'session-kicked') return { reason, final: KICKED };
+    let replaced = await firstCheck;
+    const takenOver = reason === 'session-replaced';
+    for (let polls = 0; takenOver && replaced === false && polls < TAKEOVER_POLLS; polls += 1) {
+      await pause(TAKEOVER_POLL_MS, signal);
+      replaced = await this.#isReplaced(signal);
+    }
+    return { reason, final: (replaced ?? takenOver) ? TAKEN_OVER : null };
   }
 
   /**

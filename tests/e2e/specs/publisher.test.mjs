@@ -8,7 +8,7 @@ import { startCluster, startNode } from '../lib/node.mjs';
 import { until } from '../lib/wait.mjs';
 
 const STREAM = 'show/from-a-page';
-const QUERY = 'source=pattern&autostart=1&width=320&height=180';
+const QUERY = 'source=pattern&autostart=1&width=320&height=180&fps=10';
 /** A page that reconnects by itself does so within this time. */
 const RECONNECT_MS = 3000;
 /** Shorter than the page would need to notice that its connection has gone silent. */
@@ -95,6 +95,35 @@ test('a page stops at once when another takes over its stream, on any node', asy
   }
   for (const page of pages) await page.context().close();
 });
+
+/** Leaves the first requests for the status, and for the end of the session, unanswered. */
+async function withholdFirstAnswers(page) {
+  const withheld = new Set();
+  await page.route(/-\/status$|\/whip\//, (route) => {
+    const method = route.request().method();
+    if (withheld.has(method) || !['GET', 'DELETE'].includes(method)) return route.continue();
+    return withheld.add(method);
+  });
+}
+
+for (const [probe, name] of [
+  ['answers', 'late'],
+  ['fails', 'mute'],
+]) {
+  test(`a replaced page that hears no reason in time leaves the stream alone, when its probe ${probe}`, async () => {
+    const address = `${replacing[0].url}/publish/${name}?${QUERY}`;
+    const first = await open(browser, 'publisher-late', address);
+    await until('the page is live', async () => (await publisherOf(first)).phase === 'live');
+    await replacing[0].live(name);
+    await withholdFirstAnswers(first);
+    if (probe === 'fails') await first.route('**/healthz', (route) => route.abort());
+    const second = await open(browser, 'publisher-next', address);
+    await until('the first page has stopped', async () => (await publisherOf(first)).phase === 'failed');
+    assert.equal((await publisherOf(first)).message, 'Someone else has taken the stream over.');
+    await until('the second page is live', async () => (await publisherOf(second)).phase === 'live');
+    for (const page of [first, second]) await page.context().close();
+  });
+}
 
 test('a page whose answer was lost does not mistake its own session for a takeover', async () => {
   const [node] = replacing;
