@@ -245,7 +245,7 @@ export class HttpEngine {
   #rangeAfterHole(latestWall) {
     const range = this.#ranges().at(-1);
     if (!range || !this.#isPlaced || !this.#isStarved()) return null;
-    const isEnough = range.end - range.start >= START_SECONDS + this.#partMs / 1000;
+    const isEnough = range.end - range.start >= Math.max(START_SECONDS, (1.5 * this.#partMs) / 1000);
     const wall = this.#tracks[0].timeline.wallOf(range.start) ?? Infinity;
     return isEnough && range.start > this.#context.video.currentTime && wall <= latestWall ? range : null;
   }
@@ -323,7 +323,8 @@ export class HttpEngine {
       bitrate,
       frames,
       dropped,
-      fps: (frames - previous.frames) / seconds,
+      // WebKit counts anew after a seek.
+      fps: (frames < previous.frames ? frames : frames - previous.frames) / seconds,
       codec: renditions.find(({ height }) => height > 0)?.codec ?? null,
       audioCodec: renditions.find(({ height }) => height === 0)?.codec ?? null,
       bufferMs: this.#aheadSeconds() * 1000,
@@ -331,9 +332,11 @@ export class HttpEngine {
       throughput: this.#adaptation.throughput,
       rate: video.playbackRate,
     };
-    const isFlowing = video.readyState >= video.HAVE_FUTURE_DATA;
+    const isSilent = at - this.#mediaAt > NO_PARTS_MS;
+    // WebKit may claim to have more when it has run dry.
+    const isFlowing = video.readyState >= video.HAVE_FUTURE_DATA && !(isSilent && this.#isStarved());
     if (isFlowing && this.#isPlaced) return { stats, state: 'playing' };
-    if (at - this.#mediaAt > NO_PARTS_MS) return { stats, state: 'away' };
+    if (isSilent) return { stats, state: 'away' };
     return { stats, state: this.#hasStarted ? 'buffering' : null };
   }
 

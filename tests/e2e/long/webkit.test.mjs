@@ -11,6 +11,7 @@ import { scratchFolder } from '../lib/services.mjs';
 import { percentile, report, until } from '../lib/wait.mjs';
 
 const WATCH_MS = 30_000;
+const RETURNS = 8;
 const DISPLAY = ':87';
 
 async function startWebKit(t, url, more) {
@@ -45,11 +46,13 @@ async function playsOn(t, name, env) {
   assert.ok(time - first.time > (0.95 * WATCH_MS) / 1000, `it has played ${time - first.time} s`);
   assert.ok(percentile(latencies, 0.5) < 1000);
 
-  await encoder.kill();
-  await site.until('it notices that the publisher is away', ({ state }) => state === 'away');
-  encoder = publishRtmp('webkit-encoder-again', node, 'live/cam');
-  const again = await site.until('it plays again', ({ state }) => state === 'playing');
-  await site.until('it goes on', (now) => now.time > again.time + 5 && now.stats.latencyMs < 2000);
+  for (let returns = 0; returns < RETURNS; returns += 1) {
+    await encoder.kill();
+    await site.until('it notices that the publisher is away', ({ state }) => state === 'away');
+    encoder = publishRtmp('webkit-encoder-again', node, 'live/cam');
+    const again = await site.until('it plays again', ({ state }) => state === 'playing');
+    await site.until('it goes on', (now) => now.time > again.time + 5 && now.stats.latencyMs < 2000);
+  }
 }
 
 test('WebKitGTK plays by HTTP, also after the publisher has returned', (t) => playsOn(t, 'webkit', {}));
