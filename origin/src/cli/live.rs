@@ -72,7 +72,7 @@ fn track(track: &Value) -> String {
     if let Some(size) = track.get("resolution").filter(|size| size.is_object()) {
         words.push(format!("{}x{}", number(size, "width"), number(size, "height")));
         if let Some(rate) = track.get("frame_rate").and_then(Value::as_f64) {
-            words.push(format!("{rate:.5} fps").replace(".00000", ""));
+            words.push(format!("{rate:.2} fps").replace(".00", ""));
         }
     }
     if let Some(bitrate) = track.get("bitrate").and_then(Value::as_u64) {
@@ -113,4 +113,31 @@ fn description(stream: &Value, sessions: &Value) -> String {
         );
     }
     out
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_frame_rate_has_at_most_two_decimals() {
+        for (rate, shown) in [(30.0, "30 fps"), (29.970_03, "29.97 fps"), (15.216, "15.22 fps")] {
+            let size = json!({"width": 640, "height": 360});
+            let video =
+                json!({"name": "video", "codec": "h264", "resolution": size, "frame_rate": rate});
+            assert_eq!(track(&video), format!("video h264 640x360 {shown}"));
+        }
+    }
+
+    #[test]
+    fn a_standby_session_is_not_listed_as_a_viewer() {
+        let sessions = json!([
+            {"id": "a", "role": "viewer", "standby": true},
+            {"id": "b", "role": "viewer"},
+        ]);
+        let listed = description(&json!({}), &sessions);
+        assert!(listed.contains("  a standby ") && listed.contains("  b viewer "), "{listed}");
+    }
 }
