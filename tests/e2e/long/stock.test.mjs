@@ -15,8 +15,9 @@ import { startOnce } from '../lib/starts.mjs';
 import { percentile, report, until } from '../lib/wait.mjs';
 
 const LATENCY_P95_MS = 900;
-/** How far the medians of two series of starts may differ by chance. */
+/** How far the medians of two series of starts may differ by chance, and their worst starts. */
 const SAME_WITHIN_MS = 100;
+const WORST_SAME_WITHIN_MS = 200;
 /** The time for a playlist to fill, and the length of a segment. */
 const FILLED_MS = 7000;
 const SEGMENT_MS = 2000;
@@ -77,7 +78,8 @@ test("the first viewer of a browser's stream, who starts its transcoder, is as c
     starts.push(await latenciesOf('hls.js', stream));
     await publisher.context().close();
   }
-  assert.ok(reportLatencies('stock-first', starts).p50 < later.p50 + SAME_WITHIN_MS);
+  const { p50, p95 } = reportLatencies('stock-first', starts);
+  assert.ok(p50 < later.p50 + SAME_WITHIN_MS && p95 < later.p95 + WORST_SAME_WITHIN_MS);
 });
 
 async function startMediaMtx(t) {

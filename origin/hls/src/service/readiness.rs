@@ -35,25 +35,30 @@ pub(super) fn is_settled(
         snapshot.ended || runs
     });
     let has = |codec: &AudioCodec| {
-        versions.iter().any(|version| {
-            let named = |c: &headwater_media::Codec| c.name() == codec.name();
-            let snapshot = version.snapshot();
-            snapshot.is_ready() && snapshot.config.as_ref().is_some_and(|c| named(&c.codec))
-        })
+        let mut snapshots = versions.iter().map(|version| version.snapshot());
+        snapshots.any(|snapshot| snapshot.is_ready() && is_in(snapshot, *codec))
     };
-    ((all_ready && players_can_start(stream)) || old) && wanted.iter().all(has)
+    ((all_ready && players_can_start(stream, wanted)) || old) && wanted.iter().all(has)
+}
+
+fn is_in(snapshot: &Snapshot, codec: AudioCodec) -> bool {
+    snapshot.config.as_ref().is_some_and(|config| config.codec.name() == codec.name())
 }
 
 /// Whether players can start, or never will. They need a complete segment of video and one of
-/// audio, and retry only after a second, or not at all.
-fn players_can_start(stream: &StreamRenditions) -> bool {
+/// audio, also of transcoded audio, and retry only after a second, or not at all.
+fn players_can_start(stream: &StreamRenditions, wanted: &[AudioCodec]) -> bool {
     let list = stream.list();
     let plays = |one: &&Arc<Rendition>| {
         one.version().snapshot().unsupported.is_none() && is_active(stream, one)
     };
     let first = |kind| list.iter().filter(plays).find(|one| one.kind() == kind);
     let firsts = [MediaKind::Video, MediaKind::Audio].into_iter().filter_map(first);
-    firsts.map(|one| one.version()).all(|version| version.snapshot().has_whole_segment())
+    let in_codec = |codec: &AudioCodec| {
+        list.iter().filter(plays).find(|one| is_in(one.version().snapshot(), *codec))
+    };
+    let needed = firsts.chain(wanted.iter().filter_map(in_codec));
+    needed.map(|one| one.version()).all(|version| version.snapshot().has_whole_segment())
 }
 
 /// Whether a rendition is still being produced, or ended together with its stream.

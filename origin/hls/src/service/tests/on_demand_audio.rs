@@ -33,6 +33,22 @@ async fn requests_start_a_transcode_and_wait_for_it() {
 }
 
 #[tokio::test]
+async fn a_young_stream_is_listed_once_its_transcoded_audio_has_a_whole_segment() {
+    let server = Server::with(HlsOptions::default(), Arc::new(FakeDemand::default()));
+    let mut audio = Rig::on(&server.broadcast, "audio", opus());
+    let mut bridged = Rig::on(&server.broadcast, "audio-aac", aac());
+    audio.group_of_seconds(2);
+    audio.group_of_seconds(1);
+    bridged.group_of_seconds(2);
+    server.settle().await;
+    let waiting = server.begin("/hls/a/index.m3u8").await;
+    assert!(!waiting.is_finished());
+    bridged.group_of_seconds(1);
+    assert!(waiting.await.unwrap().text().contains("-/audio-aac/index.m3u8"));
+    assert!(server.get("/hls/a/-/audio-aac/index.m3u8").await.text().contains("#EXTINF"));
+}
+
+#[tokio::test]
 async fn only_the_configured_codecs_are_listed() {
     for (choice, listed, left_out) in [
         (AudioChoice::Aac, "-/audio-aac/", "-/audio/"),
