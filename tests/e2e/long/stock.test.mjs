@@ -53,9 +53,6 @@ function reportLatencies(name, starts) {
   return { p50, p95 };
 }
 
-/** The latency of viewers of a running stream, from the first test. */
-let later;
-
 test('hls.js plays a running stream in under 0.9 s', async (t) => {
   const publisher = await publishPattern(fixture, 'running');
   t.after(() => publisher.context().close());
@@ -64,20 +61,21 @@ test('hls.js plays a running stream in under 0.9 s', async (t) => {
   while (starts.shaka.length < 6) starts.shaka.push(await latenciesOf('shaka', 'running'));
   while (starts['hls.js'].length < 20) starts['hls.js'].push(await latenciesOf('hls.js', 'running'));
   reportLatencies('stock-shaka', starts.shaka);
-  later = reportLatencies('stock-running', starts['hls.js']);
-  assert.ok(later.p95 < LATENCY_P95_MS);
+  assert.ok(reportLatencies('stock-running', starts['hls.js']).p95 < LATENCY_P95_MS);
 });
 
 test("the first viewer of a browser's stream, who starts its transcoder, is as close as a later one", async () => {
-  const starts = [];
+  const [starts, secondStarts] = [[], []];
   while (starts.length < 12) {
     const stream = `first-${starts.length}`;
     const publisher = await publishPattern(fixture, stream);
     // Some viewers wait for the stream, and others come when it has a backlog.
     await sleep(starts.length % 3 === 0 ? 0 : FILLED_MS);
     starts.push(await latenciesOf('hls.js', stream));
+    secondStarts.push(await latenciesOf('hls.js', stream));
     await publisher.context().close();
   }
+  const later = reportLatencies('stock-second', secondStarts);
   const { p50, p95 } = reportLatencies('stock-first', starts);
   assert.ok(p50 < later.p50 + SAME_WITHIN_MS && p95 < later.p95 + WORST_SAME_WITHIN_MS);
 });
