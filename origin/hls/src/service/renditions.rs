@@ -13,8 +13,11 @@ use crate::packager::multivariant::{Entry, Labelled};
 /// How far behind the live edge a player is that sends blocking playlist requests. The less a
 /// rendition must catch up, the sooner such a player can switch to it.
 pub(super) const NEAR_BACKLOG: Duration = Duration::from_millis(300);
-/// The same for all others, which have seconds of buffer or are just starting. It covers what a DASH
-/// manifest has promised, until the player has the next one.
+/// The same for an HLS player that starts: the hold-back with a keyframe every two seconds. The
+/// player may begin with the oldest segment, and stays that far behind.
+pub(super) const START_BACKLOG: Duration = Duration::from_millis(2400);
+/// The same for all others, which have seconds of buffer. It covers what a DASH manifest has
+/// promised, until the player has the next one.
 pub(super) const FAR_BACKLOG: Duration =
     Duration::from_micros((PROMISED_MICROS + UPDATE_MICROS).unsigned_abs());
 
@@ -32,9 +35,21 @@ pub(super) fn request(stream: &StreamRenditions, name: Option<&str>, backlog: Du
     let named =
         planned.iter().find(|plan| Some(plan.name.as_str()) == name && plan.problem.is_none());
     named.inspect(|plan| request(plan, backlog));
-    let lowest = planned.iter().rfind(|plan| plan.is_offered());
-    lowest.inspect(|plan| request(plan, FAR_BACKLOG));
+    lowest(&planned).inspect(|plan| request(plan, backlog.max(START_BACKLOG)));
     named.is_some() && broadcast.state() != BroadcastState::Ended
+}
+
+fn lowest(planned: &[PlannedRendition]) -> Option<&PlannedRendition> {
+    planned.iter().rfind(|plan| plan.is_offered())
+}
+
+/// How far behind the live edge a player is that asks for the playlist `name` without blocking.
+/// Every player keeps the lowest rendition running, so only one that starts can find it idle.
+pub(super) fn playlist_backlog(stream: &StreamRenditions, name: &str) -> Duration {
+    match lowest(&stream.broadcast().renditions()) {
+        Some(plan) if plan.name.as_str() == name => START_BACKLOG,
+        _ => FAR_BACKLOG,
+    }
 }
 
 /// The entries of the ladder: as measured for renditions that run, else as planned.

@@ -27,7 +27,7 @@ use super::path::{PathError, Query, Resource, Route, Target};
 use super::readiness::{
     is_active, is_being_transcoded, is_settled, require_active, require_rendition, stopped,
 };
-use super::renditions::{self, FAR_BACKLOG, NEAR_BACKLOG};
+use super::renditions::{self, FAR_BACKLOG, NEAR_BACKLOG, START_BACKLOG};
 use super::reply::{self, Problem, Reply};
 use super::shared_writer::SharedWriter;
 use super::steering::SteeringOffer;
@@ -354,7 +354,10 @@ impl HlsService {
                 Err(bad_request("invalid-directive", why))
             }
             Resource::Playlist { rendition } => {
-                let backlog = if query.msn.is_some() { NEAR_BACKLOG } else { FAR_BACKLOG };
+                let backlog = match query.msn {
+                    Some(_) => NEAR_BACKLOG,
+                    None => renditions::playlist_backlog(&stream, rendition),
+                };
                 let rendition = self.rendition(&stream, rendition, backlog).await?;
                 self.playlist(&stream, &rendition, query, parts).await
             }
@@ -388,13 +391,15 @@ impl HlsService {
         }
     }
 
-    /// The renditions that a starting player can use, once they are ready.
+    /// The renditions that a starting player can use, once they are ready. It will start `backlog`
+    /// behind the live edge.
     pub(super) async fn entries(
         &self,
         stream: &StreamRenditions,
+        backlog: Duration,
     ) -> Result<Vec<Labelled>, Problem> {
         let wanted = self.wanted(stream);
-        renditions::request(stream, None, FAR_BACKLOG);
+        renditions::request(stream, None, backlog);
         let watch = vec![stream.changes()];
         let waited = wait_until(&self.waiting, watch, |changes| {
             let list = stream.list();
@@ -419,7 +424,7 @@ impl HlsService {
             (is_published && is_active(stream, rendition)).then(entry).flatten()
         };
         // Again: a stream that has just started had no plan above.
-        renditions::request(stream, None, FAR_BACKLOG);
+        renditions::request(stream, None, backlog);
         let ladder = renditions::entries(stream).into_iter().filter(|_| !stream.video_stalled());
         let entries = list.iter().filter_map(entry).chain(ladder);
         Ok(entries.map(|entry| Labelled::new(entry, stream.broadcast())).collect())
@@ -431,7 +436,7 @@ impl HlsService {
         target: &Target,
         parts: RequestParts<'_>,
     ) -> Result<Reply, Problem> {
-        let mut entries = self.entries(stream).await?;
+        let mut entries = self.entries(stream, START_BACKLOG).await?;
         renditions::put_lowest_first(stream, &mut entries);
         let text = multivariant::render_labelled(
             &entries,

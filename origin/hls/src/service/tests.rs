@@ -3,6 +3,7 @@
 
 mod batches;
 mod dash;
+mod ladder;
 mod on_demand_audio;
 mod pulled;
 mod segment_reload;
