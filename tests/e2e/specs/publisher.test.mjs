@@ -125,6 +125,20 @@ for (const [probe, name] of [
   });
 }
 
+test('a kicked page that hears no reason in time asks again, and stays away', async () => {
+  const [node] = replacing;
+  const page = await open(browser, 'publisher-kicked', `${node.url}/publish/kicked?${QUERY}`);
+  await until('the page is live', async () => (await publisherOf(page)).phase === 'live');
+  await node.live('kicked');
+  await withholdFirstAnswers(page);
+  const { publisher } = await node.api('/api/v1/streams/kicked');
+  const kicked = await fetch(`${node.url}/api/v1/sessions/${publisher.id}`, { method: 'DELETE' });
+  assert.ok(kicked.ok, `${kicked.status}`);
+  await until('the page has stopped', async () => (await publisherOf(page)).phase === 'failed');
+  assert.equal((await publisherOf(page)).message, 'An operator has ended this session.');
+  await page.context().close();
+});
+
 test('a page whose answer was lost does not mistake its own session for a takeover', async () => {
   const [node] = replacing;
   const page = await open(browser, 'publisher-lost', `${node.url}/publish/lost?${QUERY}`);
