@@ -10,7 +10,6 @@ mod options;
 mod record;
 mod tls;
 
-use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -57,6 +56,7 @@ use self::drain::Running;
 use self::tls::TlsListeners;
 use crate::access::SharedAccess;
 use crate::app::{Addresses, App, TlsAddresses};
+use crate::bind_errors::BindErrors;
 use crate::capabilities::Capabilities;
 use crate::config::Config;
 use crate::http::{HlsAudio, Routes, Services, Site};
@@ -436,31 +436,6 @@ async fn sweep(app: Arc<App>) {
             upkeep_at = now + METRICS_UPKEEP_INTERVAL;
             crate::metrics::upkeep();
         }
-    }
-}
-
-/// Collects bind errors, so that all are reported at once.
-#[derive(Default)]
-struct BindErrors(Vec<anyhow::Error>);
-
-impl BindErrors {
-    /// `bound` is `None` for a disabled listener.
-    fn collect<T>(&mut self, bound: Option<anyhow::Result<T>>) -> Option<T> {
-        bound?.map_err(|error| self.0.push(error)).ok()
-    }
-
-    fn check(self) -> anyhow::Result<()> {
-        if self.0.is_empty() {
-            return Ok(());
-        }
-        let is_in_use = |error: &anyhow::Error| {
-            let io = error.chain().find_map(|cause| cause.downcast_ref::<io::Error>());
-            io.is_some_and(|error| error.kind() == io::ErrorKind::AddrInUse)
-        };
-        let hint = "\nAnother program uses the address: stop it, change `listen`, or set `enabled = false`";
-        let hint = if self.0.iter().any(is_in_use) { hint } else { "" };
-        let lines: Vec<_> = self.0.iter().map(|error| format!("{error:#}")).collect();
-        anyhow::bail!("{}{hint}", lines.join("\n"))
     }
 }
 

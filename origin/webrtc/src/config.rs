@@ -68,7 +68,8 @@ fn check(config: &Tree, findings: &mut Findings) {
         // Not quoted: it may hold a password.
         let message = format!(
             "item {} is left out, since browsers refuse it: write it like \"turn:HOST:3478\" or \
-             \"turn:HOST:3478?transport=tcp\", without \"//\" or \"@\"",
+             \"turn:HOST:3478?transport=tcp\", without \"//\" or \"@\". Ports end at 65535, and \
+             \"stun:\" takes no transport",
             at + 1
         );
         findings.warn_if(!server.is_well_formed(), "webrtc.ice_servers", &message);

@@ -151,7 +151,7 @@ impl PublisherHealth {
 fn findings(sample: Sample, is_frozen: bool, drift: Option<f64>) -> [Option<String>; KINDS.len()] {
     let seconds = |ms: i64| ms.abs() as f64 / 1_000.0;
     [
-        is_frozen.then(|| "the publisher is connected, but sends nothing: check the encoder, its source and its uplink".into()),
+        is_frozen.then(|| "the publisher is connected, but sends nothing: check the encoder, its source, its uplink and any firewall".into()),
         drift.filter(|drift| drift.abs() > DRIFT_MAX).map(|drift| match drift < 0.0 {
             true => format!(
                 "the stream arrives {:.0} % slower than real time, so players stall: the encoder or its uplink is overloaded; \
