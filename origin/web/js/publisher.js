@@ -11,6 +11,7 @@ import { adviceFor, withToken } from './address.js';
 
 const KICKED = 'An operator has ended this session.';
 const UNREACHED = 'The node answers, but no media gets through to its WebRTC port. Retrying';
+const NO_RELAY = 'The node answers, but no media gets through, and its TURN server does not work. Retrying';
 /** Refresh interval of the node list. */
 const NODES_REFRESH_MS = 30_000;
 const TAKEN_OVER = 'Someone else has taken the stream over.';
@@ -158,7 +159,8 @@ export class Publisher {
         const session = await this.#runSession(media, options, run.signal);
         if (run.signal.aborted) break;
         const { reached } = session;
-        this.#setPhase('retrying', reached ? 'Connection lost, reconnecting' : UNREACHED);
+        const unreached = session.lacksRelay ? NO_RELAY : UNREACHED;
+        this.#setPhase('retrying', reached ? 'Connection lost, reconnecting' : unreached);
         published ||= reached;
         let end = await this.#askWhyLost(session, published, run.signal);
         // Probe first: an offer to a dead host would wait for its full timeout.
@@ -298,7 +300,15 @@ export class Publisher {
     const aborted = new Promise((resolve) => {
       signal.addEventListener('abort', resolve, { once: true });
     });
-    await Promise.race([lost(pc), aborted]);
+    const finished = new AbortController();
+    // The node's reports on the media.
+    const progress = () =>
+      pc.getStats().then(
+        (report) => pathOf(report).bytesReceived || null,
+        () => null,
+      );
+    await Promise.race([lost(pc), session.forgotten(progress, finished.signal), aborted]);
+    finished.abort();
     return session;
   }
 

@@ -19,6 +19,8 @@ const START_SECONDS = 0.2;
 const STARVED_SECONDS = 0.15;
 /** Without a part for this long, the publisher counts as away. */
 const NO_PARTS_MS = 2500;
+/** After this long, a start that is still loading has measured its link, and not TCP's slow start. */
+const SLOW_START_MS = 700;
 /** How long a rendition that failed to start is avoided. */
 const RENDITION_RETRY_MS = 30_000;
 /** How long the start waits for the target latency, once the playlists are there. */
@@ -52,6 +54,7 @@ export class HttpEngine {
    */
   #leavingFor = null;
   #partMs = 0;
+  #jumpedAt = Infinity;
   #isPlaced = false;
   #hasStarted = false;
   #mediaAt = performance.now();
@@ -207,6 +210,7 @@ export class HttpEngine {
   #onJump({ edge, partMs }) {
     this.#isPlaced = false;
     this.#partMs = partMs;
+    this.#jumpedAt = performance.now();
     this.#steering.restart(edge, performance.now() + partMs / 2);
   }
 
@@ -288,13 +292,15 @@ export class HttpEngine {
 
   #adapt() {
     const [track] = this.#tracks;
-    if (!track?.rendition.height || this.#ladder.length === 0 || !track.hasBacklog) return;
+    if (!track?.rendition.height || this.#ladder.length === 0) return;
     const [current, now, { throughput }] = [track.rendition, performance.now(), this.#adaptation];
     const next = this.#adaptation.choose(this.#allowed(), current, now);
     const isForced = next.bitrate < current.bitrate && throughput !== null && throughput < current.bitrate;
+    if (!track.hasBacklog && !(isForced && now - this.#jumpedAt > SLOW_START_MS)) return;
     if (next.height < current.height && next !== this.#leavingFor) this.#adaptation.noteSwitch(isForced, now);
     this.#leavingFor = next;
-    track.switchTo(next, isForced && this.#aheadSeconds() < STARVED_SECONDS).catch((error) => {
+    const isUrgent = isForced && (!track.hasBacklog || this.#aheadSeconds() < STARVED_SECONDS);
+    track.switchTo(next, isUrgent).catch((error) => {
       this.#failedAt.set(next.folder, performance.now());
       console.info(`no switch to ${next.height}p:`, messageOf(error));
     });

@@ -128,10 +128,11 @@ export async function problem(response) {
     body.title ??
     BY_STATUS[response.status] ??
     `The node responded with status ${response.status}.`;
-  const detail = body.detail && body.detail !== summary ? ` ${body.detail}` : '';
+  const hasDetail = body.detail && body.detail !== summary;
+  const message = hasDetail ? `${summary.replace(/\.$/, '')}: ${body.detail}` : summary;
   const after = Number.parseFloat(response.headers.get('retry-after') ?? '');
   const retryAfter = Number.isFinite(after) ? Math.min(Math.max(after, 0), 60) : null;
-  return new NodeError(response.status, slug, `${summary}${detail}`, retryAfter, body);
+  return new NodeError(response.status, slug, message, retryAfter, body);
 }
 
 /**

@@ -1,10 +1,15 @@
 // WHIP and WHEP signalling: offer and answer, trickle ICE, and teardown.
 import { NodeError, messageOf, problem, request, withQuery } from './request.js';
-import { firstOf } from './waiting.js';
+import { firstOf, pause } from './waiting.js';
 
 const ANSWER_TIMEOUT_MS = 20_000;
 /** Timeout of the request that asks why a session ended. */
 const QUERY_TIMEOUT_MS = 3000;
+/** After this long without packets, the node is asked for the session. While it has it, the wait doubles. */
+const SILENCE_MS = 1000;
+const SILENCE_MAX_MS = 16_000;
+/** A TURN server that works has given an address by then. */
+const RELAY_WAIT_MS = 2000;
 /** Link relation of a session's layer resource (WHEP core extensions). */
 const LAYERS = 'urn:ietf:params:whep:ext:core:layer';
 
@@ -71,6 +76,7 @@ export class Session {
   #candidates = [];
   #sending = false;
   #ended = false;
+  #relayDueAt = Infinity;
 
   /** @param {RTCPeerConnection} pc with its transceivers added before `open` */
   constructor(pc) {
@@ -80,6 +86,7 @@ export class Session {
     });
     pc.addEventListener('icecandidate', ({ candidate }) => {
       if (this.#ended) return;
+      if (candidate?.type === 'relay') this.#relayDueAt = Infinity;
       this.#candidates.push(candidate);
       this.#trickle();
     });
@@ -115,6 +122,8 @@ export class Session {
     const configuration = this.#pc.getConfiguration();
     try {
       this.#pc.setConfiguration({ ...configuration, iceServers: [...(configuration.iceServers ?? []), ...servers] });
+      if (servers.some(({ urls }) => /^turns?:/.test(String(urls))))
+        this.#relayDueAt = performance.now() + RELAY_WAIT_MS;
     } catch (error) {
       console.warn('the node names an ICE server that this browser refuses:', messageOf(error));
     }
@@ -197,6 +206,31 @@ export class Session {
     return answer && answer.status < 500 ? answer.status !== 404 : null;
   }
 
+  /**
+   * Resolves with a reason once the node has forgotten the session, as after a restart. The browser would take eight
+   * seconds to give the connection up.
+   * @param {() => number | null | Promise<number | null>} progress changes while packets arrive; null before any has
+   * @param {AbortSignal} signal
+   */
+  async forgotten(progress, signal) {
+    for (let [waitMs, silentMs] = [SILENCE_MS, 0]; !signal.aborted;) {
+      const before = await progress();
+      await pause(SILENCE_MS, signal);
+      silentMs += SILENCE_MS;
+      if (before === null || (await progress()) !== before) [waitMs, silentMs] = [SILENCE_MS, 0];
+      if (silentMs < waitMs || signal.aborted) continue;
+      const exists = await this.exists();
+      if (exists === false && (await progress()) === before) return 'forgotten';
+      [waitMs, silentMs] = [exists ? Math.min(2 * waitMs, SILENCE_MAX_MS) : SILENCE_MS, 0];
+    }
+    return null;
+  }
+
+  /** Whether the node named a TURN server, which has had the time to give an address, but gave none. */
+  get lacksRelay() {
+    return performance.now() > this.#relayDueAt;
+  }
+
   /** The session's URL on the node, once it exists. */
   get location() {
     return this.#location?.split('?')[0] ?? null;
@@ -206,6 +240,9 @@ export class Session {
   end() {
     if (this.#ended) return;
     this.#ended = true;
+    if (!this.reached && this.lacksRelay) {
+      console.warn('the TURN server that the node names gave no address: check its port, password and use of TLS');
+    }
     this.#delete();
     this.#pc.close();
   }

@@ -89,6 +89,7 @@ export class Track {
       try {
         if (this.#switch?.isUrgent) await this.#recover(0, false);
         if (this.#position.part === 0) await this.#enterSegment();
+        if (this.#switch?.isUrgent) continue;
         await this.#loadNext();
         failures = 0;
       } catch (error) {

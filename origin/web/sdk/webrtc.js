@@ -135,7 +135,7 @@ export class WebRtcEngine {
     const replaced = this.#moveTo(standby, firstOf([signal, finished.signal]));
     const reason = await Promise.race([
       lost(connection.pc, hasFallback ? FALLBACK_AFTER_MS : undefined),
-      connection.forgotten(until),
+      connection.session.forgotten(() => connection.progress, until),
       aborted(until),
     ]);
     if (!reason && !this.#next && !signal.aborted && standby.isReady) {

@@ -271,3 +271,17 @@ test('a player opens a new session when its only node has restarted, before the 
   await node.restart();
   await sessionPlayedAt(page, node);
 });
+
+test('the publisher page reconnects when its only node has restarted, before the browser gives up', async (t) => {
+  const node = await startNode('restarted-publisher');
+  t.after(() => node.kill());
+  const address = `${node.url}/publish/again?source=pattern&autostart=1&width=320&height=180&fps=10`;
+  const page = await open(browser, 'restarted-publisher', address, { before: neverFails });
+  t.after(() => page.context().close());
+  await until('the page is live', () => page.evaluate(() => window.headwater.publisher.phase === 'live'));
+  await node.live('again');
+  await node.program.kill();
+  await node.restart();
+  await until('the page has reconnected', () => page.evaluate(() => window.headwater.publisher.reconnects === 1));
+  await node.live('again');
+});

@@ -159,5 +159,12 @@ if (LONG) {
     t.after(() => page.context().close());
     const log = () => fs.readFileSync(`${OUT}/firewall-mistaken.console.log`, 'utf8');
     await until('the page warns', () => log().includes('refuses the password'));
+    const message = () => page.evaluate(() => window.headwater.publisher.message);
+    await until(
+      'the page names the TURN server',
+      async () => (await message()).includes('TURN server does not work'),
+      40_000,
+    );
+    await until('so does the console', () => log().includes('gave no address'));
   });
 }

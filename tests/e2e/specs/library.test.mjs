@@ -143,6 +143,35 @@ test('by HTTP it follows the throughput and the quality menu over a ladder', asy
   assert.equal((await read(page, 'hls')).reconnects, 0);
 });
 
+/** Runs in the page: the source's media arrives, but no response with it ever ends. */
+function holdSource() {
+  const { fetch } = window;
+  window.fetch = async (url, options) => {
+    const response = await fetch(url, options);
+    if (!response.ok || !/\/video\/[\d.]+m4s/.test(url)) return response;
+    const { signal } = options;
+    const flush = () =>
+      new Promise((_, reject) => {
+        signal.throwIfAborted();
+        signal.addEventListener('abort', () => reject(signal.reason));
+      });
+    return new Response(response.body.pipeThrough(new TransformStream({ flush })), response);
+  };
+}
+
+test('by HTTP on a narrow link, it does not wait for a source that the link cannot carry', async (t) => {
+  const encoder = fixture.keep(publishRtmp('library-narrow', fixture.node, 'ladder/narrow'));
+  t.after(() => encoder.stop());
+  await fixture.node.live('ladder/narrow');
+  const { url } = await link(t, { delayMs: 10, kbps: 500 });
+  // With this latency it starts with a whole segment, which is enough to measure the link.
+  const attributes = { src: `${url}/ladder/narrow`, protocol: 'http', 'target-latency': '2500ms' };
+  const page = await site(t, 'narrow', attributes, { before: `(${holdSource})()` });
+  await eventOf(page, 'quality', { height: 180, reason: 'connection' });
+  await waitForFrames(page, 'hls');
+  assert.equal((await read(page, 'hls')).reconnects, 0);
+});
+
 test('it waits for a stream, follows another size and codec, and tells of its end', async (t) => {
   const src = `${fixture.node.url}/rtmp/changing`;
   const pages = [await site(t, 'changes-webrtc', { src }), await site(t, 'changes-http', { src, protocol: 'http' })];

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import http from 'node:http';
 import { test } from 'node:test';
+import { problem } from '../../../origin/web/sdk/request.js';
 import { Session } from '../../../origin/web/sdk/session.js';
 
 /** A peer connection that only negotiates. */
@@ -32,3 +33,12 @@ for (const [status, exists] of [
     assert.equal(await session.exists(), exists);
   });
 }
+
+test("a node's refusal reads as one sentence", async () => {
+  const messageOf = async (body) => (await problem(Response.json(body, { status: 409 }))).message;
+  assert.equal(await messageOf({ title: 'Shutting down', detail: 'try another' }), 'Shutting down: try another');
+  assert.equal(
+    await messageOf({ type: 'stream-busy', detail: 'stop it' }),
+    'Another publisher is using this stream name: stop it',
+  );
+});
