@@ -94,11 +94,23 @@ async function playInHlsJs(url, isDone) {
     // The times of the frames on screen, from the first that is buffered.
     const video = document.querySelector('video');
     const note = (_, { mediaTime }) => {
+      window.lastShown = mediaTime;
       window.shown.push(mediaTime - window.hls.bufferController.tracks.video.buffer.buffered.start(0));
       video.requestVideoFrameCallback(note);
     };
     window.shown = [];
     video.requestVideoFrameCallback(note);
+    if (source.includes('/clip.m3u8')) {
+      // A busy browser reports only some frames, so the clip stands still until its first is reported.
+      video.defaultPlaybackRate = 0;
+      video.playbackRate = 0;
+      const timer = setInterval(() => {
+        const age = video.currentTime - window.lastShown;
+        if (video.seeking || !(age >= 0 && age < 0.04)) return;
+        video.playbackRate = 1;
+        clearInterval(timer);
+      }, 20);
+    }
     return window.play('hls.js', source);
   }, url);
   const seen = await until(
