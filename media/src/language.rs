@@ -52,6 +52,15 @@ impl Language {
         Some(Self(rest.map_or(first.into(), |rest| format!("{first}-{rest}").into())))
     }
 
+    /// The three letters of ISO 639-2/T, which MP4 files use.
+    #[must_use]
+    pub fn three_letters(&self) -> Option<[u8; 3]> {
+        let first = self.0.split('-').next()?;
+        let mut pairs = TWO_LETTER_CODES.split(' ').filter_map(|pair| pair.split_once(':'));
+        let long = pairs.find_map(|(short, long)| (short == first).then_some(long));
+        long.unwrap_or(first).as_bytes().try_into().ok()
+    }
+
     /// The tag.
     #[must_use]
     pub fn as_str(&self) -> &str {

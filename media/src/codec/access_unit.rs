@@ -149,6 +149,8 @@ pub struct AccessUnits<S: InBandSets> {
     checked_pps: Option<u8>,
     /// Gradual recovery points since the last keyframe.
     gradual_recoveries: u32,
+    /// See [`Self::lacks_sets`].
+    lacks_sets: bool,
     units: Vec<Range<usize>>,
 }
 
@@ -164,6 +166,7 @@ impl<S: InBandSets> Default for AccessUnits<S> {
             config_sets,
             checked_pps: None,
             gradual_recoveries: 0,
+            lacks_sets: false,
             units: Vec::new(),
         }
     }
@@ -193,6 +196,12 @@ impl<S: InBandSets> AccessUnits<S> {
     #[must_use]
     pub fn has_intra_refresh(&self) -> bool {
         self.gradual_recoveries >= INTRA_REFRESH_MIN
+    }
+
+    /// Whether the last keyframe was useless, because its parameter sets are missing or malformed.
+    #[must_use]
+    pub fn lacks_sets(&self) -> bool {
+        self.lacks_sets
     }
 
     /// The current configuration.
@@ -297,7 +306,7 @@ impl<S: InBandSets> AccessUnits<S> {
         let sets = units().filter(|unit| S::kind(unit) == UnitKind::Set).count();
         check_max("parameter sets in an access unit", sets, PARAMETER_SETS_MAX)?;
         for unit in units() {
-            if self.sets.observe(unit)? {
+            if self.sets.observe(unit).inspect_err(|_| self.lacks_sets = self.config.is_none())? {
                 self.checked_pps = None;
             }
         }
@@ -318,6 +327,7 @@ impl<S: InBandSets> AccessUnits<S> {
         {
             let active = self.sets.active(pps);
             keyframe = active.is_some();
+            self.lacks_sets = !keyframe;
             if let Some(active) = active {
                 config_changed = self.update_config(active)?;
                 self.checked_pps = Some(pps);

@@ -168,6 +168,12 @@ impl<S: InBandSets> Assembler<S> {
         self.units.has_intra_refresh()
     }
 
+    /// See [`AccessUnits::lacks_sets`].
+    #[must_use]
+    pub fn lacks_sets(&self) -> bool {
+        self.units.lacks_sets()
+    }
+
     /// Bytes buffered.
     #[must_use]
     pub fn buffered(&self) -> usize {

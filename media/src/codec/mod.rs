@@ -8,6 +8,7 @@ mod aspect;
 mod assembler;
 pub mod av1;
 pub mod bits;
+mod colors;
 mod frame_times;
 pub mod h264;
 pub mod h265;
@@ -15,6 +16,7 @@ pub mod mpeg_audio;
 pub mod nal;
 pub mod opus;
 mod range;
+pub mod silence;
 #[cfg(test)]
 pub(crate) mod testing;
 pub mod vp8;
@@ -24,6 +26,7 @@ pub use access_unit::{AccessUnit, AccessUnits, InBandSets, UnitKind, UnitPositio
 pub use aspect::PixelAspect;
 pub use assembler::{Assembler, ParsedFrame, TimedUnit};
 pub use bits::BitReader;
+pub use colors::Colors;
 pub use frame_times::{DisplayOrder, FrameTimes};
 pub use range::VideoRange;
 
@@ -215,6 +218,20 @@ impl Codec {
             }
             Self::Av1(config) => config.range(),
             _ => VideoRange::Sdr,
+        }
+    }
+
+    /// The colours that the video declares. VP9 has them only in each `keyframe`.
+    #[must_use]
+    pub fn colors(&self, keyframe: &[u8]) -> Colors {
+        match self {
+            Self::H264(config) => config.colors(),
+            Self::H265(config) => config.colors(),
+            Self::Av1(config) => config.colors(),
+            Self::Vp9(config) => config.colors(keyframe),
+            // VP8 has no other matrix than BT.601 (RFC 6386 §9.2).
+            Self::Vp8(_) => Colors { matrix: Some(6), ..Colors::default() },
+            Self::Aac(_) | Self::Opus(_) => Colors::default(),
         }
     }
 

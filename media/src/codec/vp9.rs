@@ -1,6 +1,6 @@
 //! VP9 headers (VP9 Bitstream & Decoding Process Specification; VP9 in ISOBMFF).
 
-use super::{BitReader, CodecError, Resolution, check_eq};
+use super::{BitReader, CodecError, Colors, Resolution, check_eq};
 
 /// A parsed uncompressed header of a VP9 keyframe.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -79,6 +79,24 @@ impl Vp9Config {
         let resolution = Resolution { width, height };
         let level = level_of(resolution);
         Ok(Some(Self { profile, level, bit_depth, chroma_subsampling, full_range, resolution }))
+    }
+
+    /// The colours that a `keyframe` of this configuration declares.
+    #[must_use]
+    pub fn colors(&self, keyframe: &[u8]) -> Colors {
+        let mut bits = BitReader::new(keyframe, "VP9 frame header");
+        // Up to the end of the sync code; then the reserved bit and the bit depth of some profiles.
+        let before = 32 + usize::from(self.profile == 3) + usize::from(self.profile >= 2);
+        let matrix = match bits.skip(before).and_then(|()| bits.bits(3)) {
+            Ok(1) => Some(5),
+            Ok(2) => Some(1),
+            Ok(3) => Some(6),
+            Ok(4) => Some(7),
+            Ok(5) => Some(9),
+            Ok(COLOUR_SPACE_RGB) => Some(0),
+            _ => None,
+        };
+        Colors { full_range: self.full_range, matrix, ..Colors::default() }
     }
 
     /// The content of a `vpcC` box after its version and flags (VP9 in ISOBMFF §2.2).

@@ -37,7 +37,7 @@ impl Fragment {
 /// `sample_depends_on` 2: depends on no other sample.
 pub(super) const FLAGS_SYNC: u32 = 0x0200_0000;
 /// `sample_depends_on` 1, `sample_is_non_sync_sample`.
-const FLAGS_NON_SYNC: u32 = 0x0101_0000;
+pub(super) const FLAGS_NON_SYNC: u32 = 0x0101_0000;
 
 pub(super) const TFHD_DEFAULT_DURATION: u32 = 0x00_0008;
 pub(super) const TFHD_DEFAULT_SIZE: u32 = 0x00_0010;
@@ -56,7 +56,7 @@ const MDAT_HEADER_BYTES: u32 = 8;
 /// `moof`, `mfhd`, `traf`, `tfhd` with only default flags, `tfdt`, `trun` without rows.
 const MOOF_BYTES_MIN: usize = 8 + 16 + 8 + 20 + 20 + 20;
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Sample {
     pub(super) duration: u32,
     pub(super) size: u32,

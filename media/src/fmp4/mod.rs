@@ -8,12 +8,15 @@
 
 mod boxes;
 pub mod cenc;
+mod demux;
 mod entry;
 mod fragment;
 mod init;
 mod movie;
+mod movie_index;
 #[cfg(any(test, feature = "test-reader"))]
 pub mod read;
+mod sample_table;
 mod samples;
 #[cfg(test)]
 mod tests;
@@ -23,11 +26,14 @@ use thiserror::Error;
 use crate::codec::CodecError;
 use crate::time::ClockRate;
 
+pub use demux::{DemuxedTrack, Demuxer, TrackContent};
 #[doc(hidden)]
 pub use fragment::empty_fragment;
 pub use fragment::{Fragment, decode_time, fragment};
 pub use init::init_section;
 pub use movie::Movie;
+pub use movie_index::MovieIndex;
+pub use sample_table::SampleTable;
 pub use samples::Samples;
 
 /// The `track_ID` of every track, since each track has its own files.

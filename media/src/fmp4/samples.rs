@@ -4,9 +4,10 @@ use bytes::{Buf as _, Bytes};
 
 use super::boxes::{children, find};
 use super::fragment::{
-    Run, Sample, TFHD_DEFAULT_DURATION, TFHD_DEFAULT_FLAGS, TFHD_DEFAULT_SIZE, TRUN_COMPOSITION,
-    TRUN_DATA_OFFSET, TRUN_DURATION, TRUN_FIRST_FLAGS, TRUN_FLAGS, TRUN_SIZE,
+    FLAGS_SYNC, Run, Sample, TFHD_DEFAULT_DURATION, TFHD_DEFAULT_FLAGS, TFHD_DEFAULT_SIZE,
+    TRUN_COMPOSITION, TRUN_DATA_OFFSET, TRUN_DURATION, TRUN_FIRST_FLAGS, TRUN_FLAGS, TRUN_SIZE,
 };
+use super::sample_table::{self, SampleTable};
 
 /// The samples of a segment, at least one. Times are in ticks of its track.
 pub struct Samples {
@@ -79,11 +80,7 @@ impl Samples {
 
     /// Each sample's presentation time, in decode order.
     pub fn shown(&self) -> impl Iterator<Item = i64> {
-        self.run.samples.iter().scan(self.run.start as i64, |decoded, sample| {
-            let shown = *decoded + i64::from(sample.composition);
-            *decoded += i64::from(sample.duration);
-            Some(shown)
-        })
+        sample_table::shown(self.run.start as i64, &self.run.samples)
     }
 
     /// The sum of the samples' durations.
@@ -98,15 +95,45 @@ impl Samples {
 
     /// Keeps what is needed to show the samples before `time`, and the first in any case.
     pub fn truncate(&mut self, time: i64) {
-        let count = self
-            .shown()
-            .enumerate()
-            .filter(|(_, shown)| *shown < time)
-            .last()
-            .map_or(1, |(at, _)| at + 1);
+        let count = sample_table::needed_before(self.shown(), time);
         self.run.samples.truncate(count);
         self.run.payloads.truncate(count);
         self.run.payload_bytes = self.run.samples.iter().map(|sample| sample.size).sum();
+    }
+
+    /// `count` keyframes of `duration` each with this payload, from the decode time `start` on.
+    /// `None` if that is no sample, or too large.
+    #[must_use]
+    pub fn repeat(payload: Bytes, start: u64, count: usize, duration: u32) -> Option<Self> {
+        let size = u32::try_from(payload.len()).ok()?;
+        let payload_bytes = size.checked_mul(count.try_into().ok()?)?;
+        let samples = vec![Sample { duration, size, flags: FLAGS_SYNC, composition: 0 }; count];
+        let run = Run { start, samples, payloads: vec![payload; count], payload_bytes };
+        (count > 0).then_some(Self { sequence_number: 0, run })
+    }
+
+    /// Like [`Self::repeat`], with the first sample. `None` unless that is a keyframe.
+    #[must_use]
+    pub fn repeat_first(&self, start: u64, count: usize, duration: u32) -> Option<Self> {
+        let first = self.run.samples.first().filter(|first| first.flags == FLAGS_SYNC)?;
+        let mut repeated =
+            Self::repeat(self.run.payloads.first()?.clone(), start, count, duration)?;
+        for sample in &mut repeated.run.samples {
+            sample.composition = first.composition;
+        }
+        Some(repeated)
+    }
+
+    /// The samples without their payloads.
+    #[must_use]
+    pub fn table(&self) -> SampleTable {
+        SampleTable { start: self.run.start as i64, samples: self.run.samples.clone() }
+    }
+
+    /// Each sample's payload.
+    #[must_use]
+    pub fn payloads(&self) -> &[Bytes] {
+        &self.run.payloads
     }
 
     /// The samples as one fragment.

@@ -47,9 +47,31 @@ impl LatmStream {
     /// # Errors
     /// The frame is truncated or uses an unsupported form of LATM.
     pub fn take(&mut self, frame: &[u8]) -> Result<Vec<Bytes>, CodecError> {
-        let element = frame.get(HEADER_BYTES..).unwrap_or_default();
+        self.take_element(frame.get(HEADER_BYTES..).unwrap_or_default(), true)
+    }
+
+    /// Sets a `StreamMuxConfig` that came out of band, as in SDP.
+    ///
+    /// # Errors
+    /// It is truncated or uses an unsupported form of LATM.
+    pub fn configure(&mut self, config: &[u8]) -> Result<(), CodecError> {
+        // Some senders end it after the AudioSpecificConfig.
+        let padded = [config, &[0; 2]].concat();
+        self.mux_config = Some(mux_config(&mut BitReader::new(&padded, "LATM configuration"))?);
+        Ok(())
+    }
+
+    /// Like [`Self::take`], for an `AudioMuxElement` without the LOAS header, as in RTP.
+    ///
+    /// # Errors
+    /// As [`Self::take`].
+    pub fn take_element(
+        &mut self,
+        element: &[u8],
+        has_config: bool,
+    ) -> Result<Vec<Bytes>, CodecError> {
         let mut r = BitReader::new(element, "LATM frame");
-        let is_same = r.flag()?;
+        let is_same = !has_config || r.flag()?;
         if !is_same {
             self.mux_config = Some(mux_config(&mut r)?);
         }

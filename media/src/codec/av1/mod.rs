@@ -9,7 +9,7 @@ pub use temporal_units::{TemporalUnits, is_keyframe};
 
 use bytes::Bytes;
 
-use super::{CodecError, FrameRate, Resolution, VideoRange, check_eq};
+use super::{CodecError, Colors, FrameRate, Resolution, VideoRange, check_eq};
 
 /// The sequence header and its parsed fields.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -61,9 +61,15 @@ impl Av1Config {
     /// The dynamic range that the header declares.
     #[must_use]
     pub fn range(&self) -> VideoRange {
+        VideoRange::of(self.colors().transfer.unwrap_or_default().into())
+    }
+
+    /// The colours that the sequence header declares.
+    #[must_use]
+    pub fn colors(&self) -> Colors {
         let header = Obus::new(&self.sequence_header).next().and_then(Result::ok);
         let parsed = header.and_then(|header| sequence::parse(&header).ok());
-        parsed.map(|(_, range)| range).unwrap_or_default()
+        parsed.map(|(_, colors)| colors).unwrap_or_default()
     }
 
     /// Reads an `av1C` record (AV1 in ISOBMFF §2.3), whose `configOBUs` must contain the header.

@@ -1,7 +1,7 @@
 //! Parses the sequence header (AV1 §5.5).
 
 use super::{Av1Config, Obu};
-use crate::codec::{BitReader, CodecError, FrameRate, Resolution, VideoRange, check_max};
+use crate::codec::{BitReader, CodecError, Colors, FrameRate, Resolution, check_max};
 
 /// Sequence headers have about ten bytes, or a few hundred with all operating points.
 const SEQUENCE_HEADER_BYTES_MAX: usize = 1_024;
@@ -22,7 +22,7 @@ struct OperatingPoints {
 }
 
 /// Parses a sequence header OBU; also returns the dynamic range that it declares.
-pub(super) fn parse(unit: &Obu<'_>) -> Result<(Av1Config, VideoRange), CodecError> {
+pub(super) fn parse(unit: &Obu<'_>) -> Result<(Av1Config, Colors), CodecError> {
     check_max("size of AV1 sequence header", unit.payload.len(), SEQUENCE_HEADER_BYTES_MAX)?;
     let mut obu = Vec::with_capacity(unit.payload.len() + 2);
     unit.write(&mut obu);
@@ -50,7 +50,7 @@ pub(super) fn parse(unit: &Obu<'_>) -> Result<(Av1Config, VideoRange), CodecErro
         resolution,
         frame_rate: points.frame_rate,
     };
-    Ok((config, colour.range))
+    Ok((config, colour.colors))
 }
 
 fn operating_points(bits: &mut BitReader<'_>) -> Result<OperatingPoints, CodecError> {
@@ -138,7 +138,7 @@ struct Colour {
     monochrome: bool,
     subsampling: (bool, bool),
     position: u8,
-    range: VideoRange,
+    colors: Colors,
 }
 
 /// `color_config()` (§5.5.2).
@@ -153,9 +153,15 @@ fn colour(bits: &mut BitReader<'_>, profile: u8) -> Result<Colour, CodecError> {
     let described = bits.flag()?;
     let code = |bits: &mut BitReader<'_>| if described { bits.bits(8) } else { Ok(UNSPECIFIED) };
     let (primaries, transfer, matrix) = (code(bits)?, code(bits)?, code(bits)?);
-    let range = VideoRange::of(transfer);
+    let stated = |code: u32| u8::try_from(code).ok().filter(|_| described);
+    let colors = Colors {
+        full_range: false,
+        matrix: stated(matrix),
+        primaries: stated(primaries),
+        transfer: stated(transfer),
+    };
     let mut result =
-        Colour { bit_depth, monochrome, subsampling: (true, true), position: 0, range };
+        Colour { bit_depth, monochrome, subsampling: (true, true), position: 0, colors };
     if monochrome {
         return Ok(result);
     }
@@ -166,8 +172,7 @@ fn colour(bits: &mut BitReader<'_>, profile: u8) -> Result<Colour, CodecError> {
         result.subsampling = (false, false);
         return Ok(result);
     }
-    // color_range.
-    bits.skip(1)?;
+    result.colors.full_range = bits.flag()?;
     result.subsampling = match profile {
         0 => (true, true),
         1 => (false, false),

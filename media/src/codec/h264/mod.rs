@@ -11,7 +11,8 @@ mod vui;
 pub use access_units::{AccessUnits, has_first_slice, is_keyframe};
 pub use sets::ParameterSets;
 pub use sps::Sps;
-pub use vui::Colors;
+
+pub use super::Colors;
 
 #[doc(hidden)]
 pub use crate::deprecated::h264::*;

@@ -1,6 +1,7 @@
 //! The H.264 sequence parameter set (ITU-T H.264 §7.3.2.1.1).
 
-use super::vui::{self, Colors, Vui};
+use super::Colors;
+use super::vui::{self, Vui};
 use crate::codec::bits::BitReader;
 use crate::codec::nal::{PARAMETER_SET_BYTES_MAX, unescape};
 use crate::codec::{CodecError, FrameRate, PixelAspect, Resolution, check_eq, check_max};

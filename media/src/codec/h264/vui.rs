@@ -2,17 +2,7 @@
 
 use crate::codec::aspect::{self, PixelAspect};
 use crate::codec::bits::BitReader;
-use crate::codec::{CodecError, FrameRate};
-
-/// How samples stand for colours.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
-pub struct Colors {
-    /// Luma runs from 0 to 255, not from 16 to 235.
-    pub full_range: bool,
-    /// `matrix_coefficients` of ITU-T H.273, if stated: 1 is BT.709, 5 and 6 are BT.601.
-    pub matrix: Option<u8>,
-}
+use crate::codec::{CodecError, Colors, FrameRate};
 
 #[derive(Default)]
 pub(super) struct Vui {
@@ -29,14 +19,7 @@ pub(super) fn parse(r: &mut BitReader<'_>) -> Result<Vui, CodecError> {
     if r.flag()? {
         r.skip(1)?; // overscan_appropriate_flag
     }
-    if r.flag()? {
-        r.skip(3)?; // video_format
-        vui.colors.full_range = r.flag()?;
-        if r.flag()? {
-            r.skip(16)?; // colour_primaries, transfer_characteristics
-            vui.colors.matrix = Some(r.byte(8)?);
-        }
-    }
+    vui.colors = Colors::read(r)?;
     if r.flag()? {
         r.ue_max("chroma_sample_loc_type", 5)?;
         r.ue_max("chroma_sample_loc_type", 5)?;

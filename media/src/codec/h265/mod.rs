@@ -16,7 +16,7 @@ pub use crate::deprecated::h265::*;
 use bytes::Bytes;
 
 use super::nal::put_record_sets;
-use super::{CodecError, FrameRate, InBandSets, Resolution};
+use super::{CodecError, Colors, FrameRate, InBandSets, Resolution};
 
 /// The `nal_unit_type` values used here (ITU-T H.265 Table 7-1).
 pub mod nal_type {
@@ -74,6 +74,22 @@ pub struct H265Config {
 }
 
 impl H265Config {
+    fn details(&self) -> Option<sps::Details> {
+        Sps::parse_with_details(self.sps.first()?).ok().map(|(_, details)| details)
+    }
+
+    /// The colours that the SPS declares.
+    #[must_use]
+    pub fn colors(&self) -> Colors {
+        self.details().map(|details| details.colors).unwrap_or_default()
+    }
+
+    /// The most frames that are decoded before a frame and shown after it.
+    #[must_use]
+    pub fn reorder_frames(&self) -> u32 {
+        self.details().map_or(0, |details| details.reorder_frames)
+    }
+
     /// `hvc1.A.B.LN.C…` by ISO/IEC 14496-15 Annex E: profile, compatibility flags in reverse bit
     /// order, tier and level, constraint bytes without trailing zeros.
     #[must_use]

@@ -151,7 +151,7 @@ impl InBandSets for ParameterSets {
     fn display_order(&self, slice: &[u8]) -> DisplayOrder {
         let found = || {
             let (sps, pps) = self.pps.get(&slice_pps(slice).ok()?)?;
-            let (_, format) = Sps::parse_with_numbering(&self.sps.get(sps)?.1).ok()?;
+            let format = Sps::parse_with_details(&self.sps.get(sps)?.1).ok()?.1.numbering;
             let count = slice_order(slice, pps, &format).ok()?;
             // BLA and IDR frames.
             let restarts = (nal_type::IRAP_FIRST..=nal_type::IDR_N_LP).contains(&unit_type(slice));

@@ -5,7 +5,7 @@ use crate::codec::aspect::{self, PixelAspect};
 use crate::codec::bits::BitReader;
 use crate::codec::nal::{PARAMETER_SET_BYTES_MAX, unescape};
 use crate::codec::range::VideoRange;
-use crate::codec::{CodecError, FrameRate, Resolution, check_eq, check_max};
+use crate::codec::{CodecError, Colors, FrameRate, Resolution, check_eq, check_max};
 
 /// Maximum luma samples per frame: `MaxLumaPs` of level 6.2 (Table A.8).
 const LUMA_SAMPLES_MAX: u64 = 35_651_584;
@@ -49,16 +49,24 @@ pub(super) struct NumberingFormat {
     pub(super) order_bits: u32,
 }
 
+/// The SPS fields that [`Sps`] has no room for.
+pub(super) struct Details {
+    pub(super) numbering: NumberingFormat,
+    pub(super) colors: Colors,
+    /// `sps_max_num_reorder_pics` of the highest sub-layer.
+    pub(super) reorder_frames: u32,
+}
+
 impl Sps {
     /// Reads a sequence parameter set, a NAL unit with its two header bytes.
     ///
     /// # Errors
     /// It is truncated, too long, or violates the specification.
     pub fn parse(unit: &[u8]) -> Result<Self, CodecError> {
-        Self::parse_with_numbering(unit).map(|(sps, _)| sps)
+        Self::parse_with_details(unit).map(|(sps, _)| sps)
     }
 
-    pub(super) fn parse_with_numbering(unit: &[u8]) -> Result<(Self, NumberingFormat), CodecError> {
+    pub(super) fn parse_with_details(unit: &[u8]) -> Result<(Self, Details), CodecError> {
         let rbsp = rbsp(unit, super::nal_type::SPS)?;
         let mut r = BitReader::new(&rbsp, "H.265 SPS");
         r.skip(16)?;
@@ -75,7 +83,9 @@ impl Sps {
         let bit_depth_chroma = 8 + r.ue_byte("bit_depth_chroma_minus8", 8)?;
         let order_bits = r.ue_max("log2_max_pic_order_cnt_lsb_minus4", 12)? + 4;
         let each = r.flag()?; // sps_sub_layer_ordering_info_present_flag
-        r.skip_codes(3 * if each { u32::from(layers) } else { 1 })?;
+        r.skip_codes(if each { 3 * u32::from(layers) - 2 } else { 1 })?;
+        let reorder_frames = r.ue()?;
+        r.ue()?; // sps_max_latency_increase_plus1
         r.skip_codes(6)?; // block sizes and transform depths
         if r.flag()? && r.flag()? {
             skip_scaling_lists(&mut r)?;
@@ -106,10 +116,11 @@ impl Sps {
             bit_depth_chroma,
             resolution,
             pixels: vui.pixels,
-            range: vui.range,
+            range: VideoRange::of(vui.colors.transfer.unwrap_or_default().into()),
             frame_rate: vui.frame_rate,
         };
-        Ok((sps, NumberingFormat { separate_planes, order_bits }))
+        let numbering = NumberingFormat { separate_planes, order_bits };
+        Ok((sps, Details { numbering, colors: vui.colors, reorder_frames }))
     }
 }
 
@@ -222,7 +233,7 @@ fn skip_reference_sets(r: &mut BitReader<'_>) -> Result<(), CodecError> {
 #[derive(Default)]
 struct Vui {
     pixels: Option<PixelAspect>,
-    range: VideoRange,
+    colors: Colors,
     frame_rate: Option<FrameRate>,
 }
 
@@ -240,14 +251,7 @@ impl Vui {
         if r.flag()? {
             r.skip(1)?; // overscan_appropriate_flag
         }
-        if r.flag()? {
-            r.skip(4)?; // video_format, video_full_range_flag
-            if r.flag()? {
-                r.skip(8)?; // colour_primaries
-                self.range = VideoRange::of(r.bits(8)?);
-                r.skip(8)?; // matrix_coeffs
-            }
-        }
+        self.colors = Colors::read(r)?;
         self.frame_rate = frame_rate(r)?;
         Ok(())
     }
