@@ -224,6 +224,9 @@ impl Live {
         {
             self.publisher.warn_of_intra_refresh();
         }
+        if parser.lacks_sets() {
+            self.publisher.warn_of_missing_parameter_sets();
+        }
         for unit in parser.take(&frame.data, FrameStamp { pts: time, dts: time }) {
             is_complete &= match unit {
                 Ok(unit) => self.push(clock, at, &frame, unit)?,

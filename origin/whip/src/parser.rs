@@ -115,6 +115,11 @@ impl FrameParser {
         matches!(&self.kind, Kind::H264(assembler) if assembler.has_intra_refresh())
     }
 
+    /// Whether the last keyframe came without usable parameter sets.
+    pub(crate) fn lacks_sets(&self) -> bool {
+        matches!(&self.kind, Kind::H264(assembler) if assembler.lacks_sets())
+    }
+
     /// Parses a frame of a codec whose frame boundaries come from RTP.
     fn parse_frame(&mut self, data: &Bytes) -> Result<Unit, CodecError> {
         match &mut self.kind {

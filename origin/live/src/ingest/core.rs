@@ -43,6 +43,10 @@ use crate::ownership::{InheritedTiming, PartTarget};
 
 /// Key of the intra refresh warning.
 const INTRA_REFRESH: &str = "intra_refresh";
+/// Key of the warning about keyframes without parameter sets.
+pub(super) const NO_PARAMETER_SETS: &str = "no_parameter_sets";
+/// Keys of the warnings that explain why there are no keyframes, or none that can be used.
+const KEYFRAME_CAUSES: [&str; 3] = [INTRA_REFRESH, NO_PARAMETER_SETS, "rtmp_no_video_header"];
 /// Maximum time to measure a cadence.
 const CADENCE_WAIT_MICROS: i64 = 500_000;
 /// A track ends if a new publisher has not announced it within this time.
@@ -185,12 +189,12 @@ impl StreamCore {
     }
 
     pub(crate) fn warn(&mut self, key: &'static str, text: String) {
-        // The intra refresh warning already explains missing keyframes.
         let of_keyframes = ["keyframe_interval", "no_keyframe"];
-        if of_keyframes.contains(&key) && self.warnings.contains_key(INTRA_REFRESH) {
+        let is_explained = KEYFRAME_CAUSES.iter().any(|cause| self.warnings.contains_key(cause));
+        if of_keyframes.contains(&key) && is_explained {
             return;
         }
-        if key == INTRA_REFRESH {
+        if KEYFRAME_CAUSES.contains(&key) {
             self.warnings.retain(|key, _| !of_keyframes.contains(key));
         }
         if self.warnings.get(key) != Some(&text) {

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::core::StreamCore;
+use super::core::{NO_PARAMETER_SETS, StreamCore};
 use super::cue::{CueObserver, PlacedCue};
 use super::pause_buffer::{PauseBuffer, Step};
 use super::types::{EndReason, PushError, RawFrame, TrackId};
@@ -311,6 +311,17 @@ impl Publisher {
                     the first frame: turn intra refresh off and set the keyframe interval to 2 s \
                     (OBS: Keyframe Interval; ffmpeg: -g, with -x264-params intra-refresh=0)";
         self.warn("intra_refresh", text);
+    }
+
+    /// Warns that keyframes come without usable parameter sets, until the video starts.
+    pub fn warn_of_missing_parameter_sets(&self) {
+        let text = "the video cannot start because its parameter sets (SPS and PPS) are missing or \
+                    damaged: set the encoder to repeat its headers at each keyframe (ffmpeg: -bsf:v \
+                    dump_extra)";
+        let mut core = self.core.lock();
+        if !core.has_video() {
+            core.warn(NO_PARAMETER_SETS, text.into());
+        }
     }
 
     /// Cancelled when the session must end. Close it then, and send [`Self::reason`] to the peer.

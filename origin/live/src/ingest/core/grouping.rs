@@ -11,7 +11,7 @@ use headwater_media::{Epoch, Frame, GroupHeader, GroupSeq, MediaKind, MediaTime,
 use super::boundary::{Boundary, FrameKind, SAME_BOUNDARY_MICROS};
 use super::outage::OUTAGE_MIN_MICROS;
 use super::track::{HEADERS_MIN_MICROS, MappedFrame, OutputTrack, SessionTrack};
-use super::{CADENCE_WAIT_MICROS, Numbering, Session, StreamCore, dropped};
+use super::{CADENCE_WAIT_MICROS, NO_PARAMETER_SETS, Numbering, Session, StreamCore, dropped};
 use crate::ingest::types::TrackId;
 
 /// How long other tracks wait for announced video. An encoder joined in mid-GOP may take four
@@ -173,9 +173,15 @@ impl StreamCore {
             if timed_out || settled {
                 // Another camera, or a smaller layer if a slow link never carries the first one.
                 let other = session.tracks.iter().position(SessionTrack::is_waiting_video);
+                let is_video_absent = session.video_since.is_none();
                 if has_video && other.is_none() {
-                    let text = "no keyframe has arrived, so only audio is played; set the \
-                                encoder's keyframe interval to 2 s (OBS: Keyframe Interval; ffmpeg: -g)";
+                    let text = if is_video_absent {
+                        "the publisher has announced video but sends none, so only audio is \
+                         played: check the encoder's video input"
+                    } else {
+                        "no keyframe has arrived, so only audio is played; set the encoder's \
+                         keyframe interval to 2 s (OBS: Keyframe Interval; ffmpeg: -g)"
+                    };
                     self.warn("no_keyframe", text.into());
                 }
                 self.promote_to_leader(other.unwrap_or(n));
@@ -388,11 +394,15 @@ impl StreamCore {
         self.warn("keyframe_interval", text);
     }
 
+    /// Whether the publisher's video has started.
+    pub(crate) fn has_video(&self) -> bool {
+        self.session.as_ref().is_some_and(|session| session.leading_video().is_some())
+    }
+
     /// Warns if video arrives but its first keyframe does not.
     pub(super) fn check_first_keyframe(&mut self, epoch: Epoch, track: TrackId, now: WallTime) {
-        let Some(session) = self.session(epoch).filter(|session| session.leader.is_none()) else {
-            return;
-        };
+        let is_waiting = |session: &&mut Session| session.leading_video().is_none();
+        let Some(session) = self.session(epoch).filter(is_waiting) else { return };
         if session.tracks.get(track.0).is_none_or(|track| track.kind != MediaKind::Video) {
             return;
         }
@@ -432,6 +442,7 @@ impl StreamCore {
         }
         if !audio {
             self.warnings.remove("no_keyframe");
+            self.warnings.remove(NO_PARAMETER_SETS);
         }
         self.begin_leader_group(n, &frame);
         self.append(n, frame);

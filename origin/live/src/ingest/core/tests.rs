@@ -280,6 +280,31 @@ fn audio_continues_alone_when_announced_video_has_no_keyframe() {
 }
 
 #[test]
+fn video_that_does_not_start_is_blamed_on_what_it_lacks() {
+    let mut rig = Rig::new(true, true);
+    for packet in 0..300 {
+        rig.now = rig.now.plus_micros(20_000);
+        rig.audio(packet * 960).unwrap();
+    }
+    let has_only =
+        |rig: &Rig, text| matches!(&rig.core.warnings()[..], [only] if only.contains(text));
+    assert!(has_only(&rig, "announced video but sends none"), "{:?}", rig.core.warnings());
+    let without_keyframes = |rig: &mut Rig, frames: std::ops::Range<i64>| {
+        for n in frames {
+            rig.now = rig.now.plus_micros(33_333);
+            rig.video(n * FRAME, false).unwrap();
+        }
+    };
+    without_keyframes(&mut rig, 180..360);
+    assert!(has_only(&rig, "no keyframe"), "{:?}", rig.core.warnings());
+    rig.core.warn(NO_PARAMETER_SETS, "no parameter sets".into());
+    without_keyframes(&mut rig, 360..370);
+    assert!(has_only(&rig, "no parameter sets"), "{:?}", rig.core.warnings());
+    rig.video(370 * FRAME, true).unwrap();
+    assert_eq!(rig.core.warnings(), [""; 0]);
+}
+
+#[test]
 fn a_video_only_stream_without_a_keyframe_gets_a_warning() {
     // SRT sends the headers with keyframes, RTMP before them.
     for has_headers in [false, true] {
