@@ -9,7 +9,7 @@ use thiserror::Error;
 use tokio::sync::watch;
 
 use crate::ad_break::AdBreak;
-use crate::bus::{Group, Track, TrackShared, TrackWriter};
+use crate::bus::{Dormancy, Group, Track, TrackShared, TrackWriter};
 use crate::codec::MediaKind;
 use crate::id::{StreamName, TrackName};
 use crate::limits::BusLimits;
@@ -52,7 +52,7 @@ struct Shared {
     name: StreamName,
     limits: BusLimits,
     tracks: ArcSwap<Vec<Track>>,
-    /// Sent again when the tracks, their labels or the planned renditions change.
+    /// Sent again when the tracks, their labels, the planned renditions or the dormancy change.
     changes: watch::Sender<BroadcastState>,
     clock_ahead_micros: Arc<AtomicI64>,
     /// See [`Broadcast::left_out`].
@@ -60,6 +60,7 @@ struct Shared {
     renditions: ArcSwap<Vec<PlannedRendition>>,
     rendition_requests: watch::Sender<Requests>,
     ad_breaks: ArcSwap<Vec<AdBreak>>,
+    dormancy: Arc<Dormancy>,
 }
 
 impl Broadcast {
@@ -81,6 +82,7 @@ impl Broadcast {
             renditions,
             rendition_requests,
             ad_breaks: ArcSwap::default(),
+            dormancy: Arc::default(),
         };
         Self { shared: Arc::new(shared) }
     }
@@ -89,6 +91,35 @@ impl Broadcast {
     /// owner's wall-clock times, so they are identical on all nodes.
     pub fn set_clock_ahead(&self, micros: i64) {
         self.shared.clock_ahead_micros.store(micros, Ordering::Relaxed);
+    }
+
+    /// Whether it keeps only its newest keyframe and what follows, and is not packaged.
+    #[must_use]
+    pub fn is_dormant(&self) -> bool {
+        self.shared.dormancy.is_dormant()
+    }
+
+    /// See [`Self::is_dormant`]. For its publisher, which repeats [`Self::take_use`].
+    pub fn set_dormant(&self, is_dormant: bool) {
+        let set = |_: &mut _| {
+            self.shared.dormancy.is_dormant.swap(is_dormant, Ordering::Relaxed) != is_dormant
+        };
+        self.shared.changes.send_if_modified(set);
+    }
+
+    /// Wakes it. For users without a cursor, who repeat this every few seconds.
+    pub fn note_use(&self) {
+        if !self.shared.dormancy.was_used.load(Ordering::Relaxed) {
+            self.shared.dormancy.was_used.store(true, Ordering::Relaxed);
+            self.set_dormant(false);
+        }
+    }
+
+    /// Whether a cursor reads it, or it was used since the last call.
+    #[must_use]
+    pub fn take_use(&self) -> bool {
+        self.shared.dormancy.was_used.swap(false, Ordering::Relaxed)
+            || self.tracks().iter().any(|track| track.shared.has_users())
     }
 
     /// Why a track that the publisher sends is not carried, and the remedy.
@@ -159,7 +190,13 @@ impl Broadcast {
                 Err(AddTrackError::TooMany(tracks.len()))
             } else {
                 let clock = Arc::clone(&self.shared.clock_ahead_micros);
-                let shared = TrackShared::new(name.clone(), kind, self.shared.limits, clock);
+                let shared = TrackShared::new(
+                    name.clone(),
+                    kind,
+                    self.shared.limits,
+                    clock,
+                    Arc::clone(&self.shared.dormancy),
+                );
                 let shared = Arc::new(shared);
                 let track = Track { shared: Arc::clone(&shared) };
                 let all = tracks.iter().cloned().chain([track]).collect();

@@ -69,6 +69,8 @@ pub struct Cursor {
     shared: Arc<TrackShared>,
     changes: watch::Receiver<bool>,
     position: Position,
+    /// See [`Self::passive`].
+    usage: Option<Arc<()>>,
 }
 
 enum Position {
@@ -91,7 +93,14 @@ impl Cursor {
             },
             other => Position::Before(other),
         };
-        Self { shared, changes, position }
+        Self { usage: Some(Arc::clone(&shared.users)), shared, changes, position }
+    }
+
+    /// The same cursor, which does not keep its broadcast from becoming dormant.
+    #[must_use]
+    pub fn passive(mut self) -> Self {
+        self.usage.take();
+        self
     }
 
     /// Returns the next item without waiting.

@@ -4,11 +4,14 @@
 //! writer: it skips the groups that have left the window.
 
 mod cursor;
+mod dormancy;
 mod group;
 mod track;
 mod writer;
 
 pub use cursor::{Cursor, FrameRef, Item, Start};
+pub(crate) use dormancy::Dormancy;
+pub use dormancy::GroupSummary;
 pub use group::{FrameSlot, Group, GroupHeader};
 pub use track::Track;
 pub(crate) use track::TrackShared;

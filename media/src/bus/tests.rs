@@ -288,3 +288,30 @@ async fn readers_on_other_threads_lose_nothing_and_wake_for_every_frame() {
         assert_eq!(reader.await.unwrap(), (GROUPS, GROUPS * 100));
     }
 }
+
+#[test]
+fn a_dormant_broadcast_keeps_what_follows_its_newest_keyframe_until_it_is_used() {
+    let broadcast = broadcast();
+    let mut writer = broadcast.add_track(TrackName::audio(), MediaKind::Audio).unwrap();
+    let track = writer.track();
+    let mut write = |seq, independent| {
+        writer.begin_group(GroupHeader { independent, ..header(seq) }).unwrap();
+        (0..2).for_each(|index| writer.append(frame(seq, index, 10)).unwrap());
+        track.window().iter().map(|group| group.seq().0).collect::<Vec<_>>()
+    };
+    let _packager = track.read(Start::Oldest).passive();
+    assert!(!broadcast.take_use());
+    broadcast.set_dormant(true);
+    assert_eq!([write(0, true), write(1, false), write(2, true)], [&[0][..], &[0, 1], &[2]]);
+    assert_eq!(
+        track.summaries().iter().map(|it| (it.frames, it.bytes)).collect::<Vec<_>>(),
+        [(2, 20); 3]
+    );
+
+    let viewer = track.read(Start::Newest);
+    assert!(write(3, true) == [2, 3] && broadcast.take_use());
+    drop(viewer);
+    broadcast.note_use();
+    assert!(!broadcast.is_dormant() && broadcast.take_use() && !broadcast.take_use());
+    assert_eq!(write(4, true), [2, 3, 4]);
+}

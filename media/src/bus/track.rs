@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::sync::watch;
 
-use super::{Cursor, Group, Start};
+use super::{Cursor, Dormancy, Group, GroupSummary, Start};
 use crate::codec::{MediaKind, VideoRange};
 use crate::id::{GroupSeq, TrackName};
 use crate::language::Language;
@@ -36,6 +36,11 @@ pub(crate) struct TrackShared {
     pub(crate) shortened: ArcSwapOption<(GroupSeq, u32)>,
     /// See [`crate::Broadcast::set_clock_ahead`].
     pub(crate) clock_ahead_micros: Arc<AtomicI64>,
+    pub(crate) dormancy: Arc<Dormancy>,
+    /// Each cursor that uses the broadcast has a clone.
+    pub(crate) users: Arc<()>,
+    /// The groups just before the window, if they were dropped while the broadcast was dormant.
+    pub(crate) dropped: ArcSwap<Vec<GroupSummary>>,
 }
 
 impl TrackShared {
@@ -44,6 +49,7 @@ impl TrackShared {
         kind: MediaKind,
         limits: BusLimits,
         clock_ahead_micros: Arc<AtomicI64>,
+        dormancy: Arc<Dormancy>,
     ) -> Self {
         Self {
             name,
@@ -58,7 +64,14 @@ impl TrackShared {
             groups_skipped: AtomicU64::new(0),
             shortened: ArcSwapOption::empty(),
             clock_ahead_micros,
+            dormancy,
+            users: Arc::default(),
+            dropped: ArcSwap::default(),
         }
+    }
+
+    pub(crate) fn has_users(&self) -> bool {
+        Arc::strong_count(&self.users) > 1
     }
 }
 
@@ -110,6 +123,17 @@ impl Track {
     #[must_use]
     pub fn read(&self, start: Start) -> Cursor {
         Cursor::new(Arc::clone(&self.shared), start)
+    }
+
+    /// The measures of the newest groups, oldest first. A dormant broadcast has more of them than groups.
+    #[must_use]
+    pub fn summaries(&self) -> Vec<GroupSummary> {
+        let (dropped, window) = (self.shared.dropped.load(), self.shared.window.load());
+        dropped
+            .iter()
+            .copied()
+            .chain(window.iter().map(|group| GroupSummary::from(&**group)))
+            .collect()
     }
 
     /// Estimate of how far the owner's clock, which the frames' wall-clock times use, is ahead of

@@ -45,6 +45,9 @@ pub enum WriteError {
 /// must not exhaust memory.
 const GROUP_BYTES_FACTOR: u64 = 8;
 
+/// Groups whose measures a dormant track keeps.
+const SUMMARIES_MAX: usize = 8;
+
 /// The only writer of a track. Dropping it leaves the track open; [`TrackWriter::finish`] ends it.
 pub struct TrackWriter {
     shared: Arc<TrackShared>,
@@ -96,6 +99,9 @@ impl TrackWriter {
         }
         let group = Arc::new(Group::new(header));
         let mut kept: Vec<_> = self.within_limits(&window).to_vec();
+        if kept.len() < window.len() && !self.shared.dropped.load().is_empty() {
+            self.shared.dropped.store(Arc::default());
+        }
         kept.push(Arc::clone(&group));
         self.shared.window.store(Arc::new(kept));
         self.current = Some(group);
@@ -156,12 +162,24 @@ impl TrackWriter {
         if !group.push(frame, arrived) {
             return Err(WriteError::GroupFull(group.len()));
         }
+        let is_first_keyframe = group.len() == 1 && group.header().independent;
+        if is_first_keyframe && self.shared.dormancy.is_dormant() && !self.shared.has_users() {
+            self.keep_only(group);
+        }
         self.parts = parts;
         self.shared.changes.send_replace(false);
         if ends.before || ends.with {
             self.notify_parts();
         }
         Ok(())
+    }
+
+    fn keep_only(&self, newest: &Arc<Group>) {
+        let mut summaries = self.track().summaries();
+        summaries.pop();
+        summaries.drain(..summaries.len().saturating_sub(SUMMARIES_MAX));
+        self.shared.window.store(Arc::new(vec![Arc::clone(newest)]));
+        self.shared.dropped.store(Arc::new(summaries));
     }
 
     /// Ends the open group without beginning another (the publisher left, or the boundary is

@@ -344,3 +344,36 @@ fn the_reader_refuses_damage() {
         assert!(read_init(&section[..cut]).is_err(), "cut at {cut}");
     }
 }
+
+#[test]
+fn the_demuxer_reads_what_is_written_and_damage_is_no_panic() {
+    let config = opus();
+    let frames: Vec<_> = (0..3)
+        .map(|at| {
+            let dts = MediaTime::new(at * 960, ClockRate::OPUS);
+            Frame {
+                pts: dts,
+                dts,
+                duration: MediaDuration::new(960, ClockRate::OPUS),
+                ..frame(0, 0, 0, true, 4)
+            }
+        })
+        .collect();
+    let (init, segment) =
+        (init_section(&config).unwrap(), fragment(1, &frames, &config).unwrap().to_bytes());
+    let read = super::Demuxer::new(&init).unwrap().segment(&segment).unwrap();
+    let read: Vec<_> = read.into_iter().map(|(_, frame)| frame.unwrap()).collect();
+    assert!(
+        matches!(read[0].config, Some(Codec::Opus(_)))
+            && read.iter().all(|it| it.payload == frames[0].payload)
+    );
+    assert_eq!(read[2].stamp.unwrap().dts.since(read[0].stamp.unwrap().dts).micros(), 40_000);
+
+    let demux = |init: &[u8], segment: &[u8]| {
+        drop(super::Demuxer::new(init).map(|mut it| it.segment(&Bytes::copy_from_slice(segment))))
+    };
+    for init in [h264(), vp9(), opus()].map(|config| init_section(&config).unwrap()) {
+        crate::codec::testing::torture(&init, |damaged| demux(damaged, &segment));
+        crate::codec::testing::torture(&segment, |damaged| demux(&init, damaged));
+    }
+}

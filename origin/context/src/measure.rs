@@ -1,8 +1,6 @@
 //! Measures a track's recent frame rate and bitrate.
 
-use std::sync::Arc;
-
-use headwater_media::Group;
+use headwater_media::Track;
 
 /// Measurement window in media time: at least one GOP for most publishers.
 const WINDOW_SECONDS: f64 = 4.0;
@@ -16,12 +14,12 @@ pub struct Rates {
 }
 
 /// Measures the newest groups that cover the window; `None` without media.
-pub fn measure(window: &[Arc<Group>]) -> Option<Rates> {
+pub fn measure(track: &Track) -> Option<Rates> {
     let (mut seconds, mut bytes, mut frames) = (0.0, 0u64, 0u64);
-    for group in window.iter().rev() {
-        seconds += group.end().since(group.header().start).seconds().max(0.0);
-        bytes = bytes.saturating_add(group.bytes());
-        frames += u64::from(group.len());
+    for group in track.summaries().iter().rev() {
+        seconds += group.end.since(group.start).seconds().max(0.0);
+        bytes = bytes.saturating_add(group.bytes);
+        frames += u64::from(group.frames);
         if seconds >= WINDOW_SECONDS {
             break;
         }

@@ -11,6 +11,8 @@ use crate::codec::{BitReader, CodecError, check_max};
 /// Size of a LOAS header.
 pub const HEADER_BYTES: usize = 3;
 
+const UNSUPPORTED: CodecError = CodecError::Unsupported("this form of LATM: send AAC in ADTS");
+
 /// Size of the LOAS frame at the start of `data`, including its header; `None` if no frame starts
 /// there.
 #[must_use]
@@ -55,9 +57,9 @@ impl LatmStream {
     /// # Errors
     /// It is truncated or uses an unsupported form of LATM.
     pub fn configure(&mut self, config: &[u8]) -> Result<(), CodecError> {
-        // Some senders end it after the AudioSpecificConfig.
-        let padded = [config, &[0; 2]].concat();
-        self.mux_config = Some(mux_config(&mut BitReader::new(&padded, "LATM configuration"))?);
+        // Many senders end it after the AudioSpecificConfig, or with an extension of that.
+        self.mux_config =
+            Some(mux_config_head(&mut BitReader::new(config, "LATM configuration"))?.0);
         Ok(())
     }
 
@@ -96,9 +98,8 @@ fn block(r: &mut BitReader<'_>) -> Result<Bytes, CodecError> {
     (0..length).map(|_| r.byte(8)).collect()
 }
 
-/// `StreamMuxConfig` (§1.7.3).
-fn mux_config(r: &mut BitReader<'_>) -> Result<MuxConfig, CodecError> {
-    const UNSUPPORTED: CodecError = CodecError::Unsupported("this form of LATM: send AAC in ADTS");
+/// `StreamMuxConfig` (§1.7.3) up to its AudioSpecificConfig, and its `audioMuxVersion`.
+fn mux_config_head(r: &mut BitReader<'_>) -> Result<(MuxConfig, bool), CodecError> {
     let version = r.flag()?;
     if version {
         if r.flag()? {
@@ -123,6 +124,12 @@ fn mux_config(r: &mut BitReader<'_>) -> Result<MuxConfig, CodecError> {
         let bits = measured.position() - r.position();
         specific_config(r, bits)?
     };
+    Ok((MuxConfig { config, blocks }, version))
+}
+
+/// All of `StreamMuxConfig`.
+fn mux_config(r: &mut BitReader<'_>) -> Result<MuxConfig, CodecError> {
+    let (config, version) = mux_config_head(r)?;
     if r.byte(3)? != 0 {
         return Err(UNSUPPORTED); // fixed-length frames
     }
@@ -141,7 +148,7 @@ fn mux_config(r: &mut BitReader<'_>) -> Result<MuxConfig, CodecError> {
     if r.flag()? {
         r.skip(8)?; // crcCheckSum
     }
-    Ok(MuxConfig { config, blocks })
+    Ok(config)
 }
 
 /// `LatmGetValue`.

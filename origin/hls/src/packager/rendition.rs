@@ -205,14 +205,21 @@ impl Rendition {
             let fresh = track.filter(|track| driver.last.is_none() || !track.is_finished());
             let ended = broadcast.state() == BroadcastState::Ended;
             match fresh {
+                _ if broadcast.is_dormant() && !ended => {
+                    driver.start_anew(options);
+                    changes.changed().await;
+                }
                 Some(track) => {
                     let start = match driver.last {
                         Some(last) => Start::At(last.next(), 0),
                         None => Start::Oldest,
                     };
-                    driver.follow(&track, start, &broadcast).await;
-                    // Avoid rereading a track that ended without any group.
-                    driver.last.get_or_insert_default();
+                    if driver.follow(&track, start, &broadcast).await {
+                        driver.start_anew(options);
+                    } else {
+                        // Avoid rereading a track that ended without any group.
+                        driver.last.get_or_insert_default();
+                    }
                 }
                 None if ended => break,
                 None => {
@@ -249,19 +256,29 @@ struct Protection {
 }
 
 impl Driver {
-    /// Reads a track to its end.
-    async fn follow(&mut self, track: &Track, start: Start, broadcast: &Broadcast) {
+    /// Forgets all segments.
+    fn start_anew(&mut self, options: WindowOptions) {
+        (self.window, self.last, self.closes_at, self.dropped) =
+            (Window::new(options), None, None, 0);
+        if let Some(protection) = &mut self.protection {
+            (protection.period, protection.pending) = (None, None);
+        }
+        self.rendition.publish(&self.window);
+    }
+
+    /// Reads a track to its end, or until its broadcast is dormant. Returns whether that is so.
+    async fn follow(&mut self, track: &Track, start: Start, broadcast: &Broadcast) -> bool {
         let mut cutter = Cutter::default();
-        let (mut cursor, mut parts) = (track.read(start), track.parts());
+        let (mut cursor, mut parts) = (track.read(start).passive(), track.parts());
         let mut changes = broadcast.watch();
-        loop {
+        while !broadcast.is_dormant() {
             // Before draining, so that a part completed afterwards wakes the task.
             parts.mark_unchanged();
             let ended = self.drain(&mut cursor, &mut cutter);
             self.apply_shortening(track);
             if ended {
                 self.close();
-                return;
+                return false;
             }
             if let Some(Item::Group { group, .. }) =
                 self.protection.as_ref().and_then(|it| it.pending.clone())
@@ -269,14 +286,14 @@ impl Driver {
                 if !self.fetch_key(group.header()).await
                     && broadcast.state() == BroadcastState::Ended
                 {
-                    return;
+                    return false;
                 }
                 continue;
             }
             let closes = OptionFuture::from(self.closes_at.map(tokio::time::sleep_until));
             if broadcast.state() == BroadcastState::Ended {
                 if tokio::time::timeout(END_GRACE, parts.changed()).await.is_err() {
-                    return;
+                    return false;
                 }
             } else {
                 tokio::select! {
@@ -287,6 +304,7 @@ impl Driver {
                 }
             }
         }
+        true
     }
 
     /// Processes all available items and publishes the result. Returns whether the track has ended.

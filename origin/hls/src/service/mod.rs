@@ -33,6 +33,8 @@ pub use audience::{viewers, viewers_in_all};
 pub use body::HlsBody;
 pub use demand::{AudioCodec, Demand, NoDemand};
 pub use growing::{GrowingBody, Truncated};
+#[doc(hidden)]
+pub use negotiate::{Ranged, range};
 pub use observer::{MediaRequest, RequestObserver};
 pub use reply::Reply;
 pub use serve::{HlsOptions, HlsService};

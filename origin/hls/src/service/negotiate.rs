@@ -39,7 +39,7 @@ fn weight(entry: &str) -> (&str, u16) {
 
 /// The result of applying a `Range` header.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Ranged {
+pub enum Ranged {
     /// The entire body: no range, several ranges, or a malformed one (RFC 9110, 14.2).
     Whole,
     /// 206.
@@ -49,7 +49,8 @@ pub(super) enum Ranged {
 }
 
 /// Applies a `Range` header to a body of `len` bytes.
-pub(super) fn range(header: &str, len: u64) -> Ranged {
+#[must_use]
+pub fn range(header: &str, len: u64) -> Ranged {
     let Some(spec) = header.trim().strip_prefix("bytes=") else { return Ranged::Whole };
     let Some((first, last)) = spec.split_once('-').filter(|_| !spec.contains(',')) else {
         return Ranged::Whole;

@@ -15,6 +15,18 @@ use crate::packager::{Rendition, StreamRenditions};
 /// never arrived. Both are needed: a pulled stream arrives with a backlog, audio before video.
 const SETTLED_MICROS: i64 = 3_000_000;
 const SETTLED: Duration = Duration::from_micros(SETTLED_MICROS.unsigned_abs());
+
+/// How much longer than usual a player waits for a stream that has been dormant: for a whole segment.
+pub(super) fn wake_time(stream: &StreamRenditions) -> Duration {
+    let has_segment = |one: &Arc<Rendition>| one.version().snapshot().has_whole_segment();
+    if stream.age() < SETTLED || stream.list().iter().any(has_segment) {
+        return Duration::ZERO;
+    }
+    let tracks = stream.broadcast().tracks();
+    let target = tracks.iter().find_map(|track| track.newest()?.header().target_duration_s);
+    Duration::from_secs(target.unwrap_or(0).into())
+}
+
 /// Whether waiting longer would not improve the multivariant playlist.
 pub(super) fn is_settled(
     list: &[Arc<Rendition>],

@@ -26,6 +26,7 @@ use super::observer::RequestObserver;
 use super::path::{PathError, Query, Resource, Route, Target};
 use super::readiness::{
     is_active, is_being_transcoded, is_settled, require_active, require_rendition, stopped,
+    wake_time,
 };
 use super::renditions::{self, FAR_BACKLOG, NEAR_BACKLOG, START_BACKLOG};
 use super::reply::{self, Problem, Reply};
@@ -288,6 +289,7 @@ impl HlsService {
         if let Some(known) = &known
             && known.broadcast().state() != BroadcastState::Ended
         {
+            known.broadcast().note_use();
             return Ok(Arc::clone(known));
         }
         let found = self.demand.find(&target.stream).map(|found| self.packager.attach(&found));
@@ -400,18 +402,15 @@ impl HlsService {
     ) -> Result<Vec<Labelled>, Problem> {
         let wanted = self.wanted(stream);
         renditions::request(stream, None, backlog);
-        let watch = vec![stream.changes()];
+        let (watch, patience) =
+            (vec![stream.changes()], self.options.ready_timeout + wake_time(stream));
         let waited = wait_until(&self.waiting, watch, |changes| {
             let list = stream.list();
             // The first receiver watches the list; the others watch one rendition each.
             for rendition in list.iter().skip(changes.len() - 1) {
                 changes.push(rendition.changes());
             }
-            if is_settled(&list, &wanted, stream) {
-                Check::Done(())
-            } else {
-                Check::Wait(self.options.ready_timeout)
-            }
+            if is_settled(&list, &wanted, stream) { Check::Done(()) } else { Check::Wait(patience) }
         });
         match waited.await {
             Ok(()) | Err(WaitError::TimedOut) => {}

@@ -21,7 +21,7 @@ pub(super) fn take(
     // Transcoded tracks come after the published ones.
     let [video, audio] = [MediaKind::Video, MediaKind::Audio]
         .map(|kind| tracks.iter().find(|track| track.kind() == kind && !track.is_finished()));
-    let rates = |track: Option<&Track>| measure(&track?.window());
+    let rates = |track: Option<&Track>| measure(track?);
     let config = video.and_then(Track::config);
     let pixels = config
         .as_ref()
@@ -53,13 +53,10 @@ pub(super) fn take(
 
 /// The time between the last two keyframes, or since the last one if that is longer.
 fn keyframe_interval_ms(track: &Track) -> Option<i64> {
-    let window = track.window();
-    let keyframes = window
-        .iter()
-        .rev()
-        .take(GROUPS_MAX)
-        .filter(|group| group.header().independent && !group.is_empty());
-    let mut starts = keyframes.map(|group| group.header().start.micros());
-    let (end, last) = (window.last()?.end().micros(), starts.next()?);
+    let window = track.summaries();
+    let keyframes =
+        window.iter().rev().take(GROUPS_MAX).filter(|group| group.independent && group.frames > 0);
+    let mut starts = keyframes.map(|group| group.start.micros());
+    let (end, last) = (window.last()?.end.micros(), starts.next()?);
     Some((last - starts.next()?).max(end - last) / 1_000)
 }

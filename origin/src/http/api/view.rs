@@ -157,7 +157,7 @@ impl TrackView {
     pub(super) fn of(track: &Track) -> Self {
         let config = track.config();
         let codec = config.as_ref().map(|config| &config.codec);
-        let measured = measure(&track.window());
+        let measured = measure(track);
         let resolution = codec.and_then(|codec| codec.resolution());
         let audio = codec.and_then(|codec| codec.audio());
         Self {

@@ -162,7 +162,7 @@ impl Rig {
         let writer = broadcast.add_track(TrackName::parse(name).unwrap(), codec.kind()).unwrap();
         let plan = cadence.plan(rate, Duration::from_millis(200));
         let reader = Reader {
-            cursor: writer.track().read(Start::Oldest),
+            cursor: writer.track().read(Start::Oldest).passive(),
             cutter: Cutter::default(),
             window: Window::new(options),
         };
@@ -192,7 +192,7 @@ impl Rig {
     /// Another packager on the same track.
     pub(crate) fn reader(&self) -> Reader {
         Reader {
-            cursor: self.broadcast.tracks()[0].read(Start::Oldest),
+            cursor: self.broadcast.tracks()[0].read(Start::Oldest).passive(),
             cutter: Cutter::default(),
             window: Window::new(self.options),
         }

@@ -43,3 +43,22 @@ async fn media_that_never_arrives_gets_404() {
         assert_eq!((answer.status, &*answer.slug()), (404, "media-not-found"), "{path}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_first_player_of_a_dormant_stream_waits_for_a_whole_segment() {
+    let options = HlsOptions { ready_timeout: Duration::from_secs(1), ..HlsOptions::default() };
+    let server = Server::with(options, Arc::new(FakeDemand::default()));
+    let mut video = server.video();
+    video.group_of_seconds(1);
+    server.broadcast.set_dormant(true);
+    video.group_of_seconds(1);
+    tokio::time::sleep(Duration::from_secs(10)).await;
+
+    let asked = server.begin("/hls/a/index.m3u8").await;
+    tokio::time::sleep(Duration::from_millis(1_500)).await;
+    assert!(!asked.is_finished() && !server.broadcast.is_dormant());
+    video.group_of_seconds(1);
+    assert_eq!(asked.await.unwrap().status, 200);
+    let playlist = server.get("/hls/a/-/video/index.m3u8").await;
+    assert_eq!(playlist.text().matches("#EXTINF").count(), 1, "{}", playlist.text());
+}
