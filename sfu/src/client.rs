@@ -23,6 +23,8 @@ const DATAGRAM_BYTES_MAX: usize = 2_000;
 const SOCKET_BUFFER_BYTES: usize = 4 << 20;
 /// The first frames wait this long at most for sender reports, which give lip sync.
 const SYNC_WAIT: Duration = Duration::from_millis(1_500);
+/// A server answers ICE's checks every three seconds. ICE itself gives up only after half a minute.
+const SILENCE_MAX: Duration = Duration::from_secs(8);
 const EARLY_FRAMES_MAX: usize = 512;
 
 /// Why a session has failed.
@@ -42,6 +44,8 @@ pub struct Client {
     pending: Option<SdpPendingOffer>,
     is_connected: bool,
     wake_at: Instant,
+    /// When the server's last datagram came.
+    heard: Instant,
     received: VecDeque<MediaData>,
     /// What each track's RTP time is behind the capture time, in microseconds, once that is decided.
     offsets: [Option<i64>; 2],
@@ -84,6 +88,7 @@ impl Client {
             pending: Some(pending),
             is_connected: false,
             wake_at: started,
+            heard: started,
             received: VecDeque::new(),
             offsets: [None; 2],
             origin: (started, now),
@@ -121,8 +126,13 @@ impl Client {
             Receive::new(Protocol::Udp, from, local, &buffer[..size]).ok()
         });
         let input = datagram.map_or(Input::Timeout(now), |datagram| Input::Receive(now, datagram));
-        if self.rtc.accepts(&input) || matches!(input, Input::Timeout(_)) {
+        let is_timer = matches!(input, Input::Timeout(_));
+        if is_timer || self.rtc.accepts(&input) {
+            self.heard = if is_timer { self.heard } else { now };
             self.rtc.handle_input(input).map_err(failed)?;
+        }
+        if self.is_connected && now - self.heard > SILENCE_MAX {
+            return Err(failed("the server no longer answers"));
         }
         self.drain()
     }

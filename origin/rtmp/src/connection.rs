@@ -10,20 +10,19 @@ use std::time::Duration;
 use bytes::BytesMut;
 use headwater_access::log_limit::LogLimit;
 use headwater_access::{AccessRequest, Action, Credentials, Protocol};
-use headwater_live::ingest::{EndReason, Publisher, PushError, RawFrame, TrackId};
+use headwater_live::ingest::{EndReason, PushError};
 use headwater_live::sessions::{Role, SessionHandle, SessionInfo};
 use headwater_live::slots::Idle;
 use headwater_live::streams::{IngestRole, PublishError};
-use headwater_media::{Codec, StreamName, WallTime};
+use headwater_media::StreamName;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::cue::CueMessage;
 use super::error::RtmpError;
+use super::ingest::{FlvIngest, IngestError};
 use super::options::{RtmpDeps, RtmpOptions};
 use super::session::{Event, PublishRequest, Refusal, Session};
-use super::tracks::{DemuxEvent, DemuxedFrame, Demuxer, TagError, TrackKey};
 
 /// Buffer space per read.
 const READ_BYTES: usize = 64 * 1024;
@@ -31,9 +30,6 @@ const READ_BYTES: usize = 64 * 1024;
 /// is still sending can read it before the connection is reset.
 const LINGER: Duration = Duration::from_secs(1);
 const LINGER_BYTES: usize = 8 * 1024 * 1024;
-/// Invalid tags per minute that end the session. Occasional ones never add up.
-const BAD_TAGS_MAX: u32 = 64;
-const BAD_TAGS_WINDOW_MICROS: i64 = 60_000_000;
 
 /// Why a connection ended.
 #[derive(Debug, thiserror::Error)]
@@ -77,14 +73,9 @@ static REFUSALS: LogLimit = LogLimit::new();
 /// A publish in progress.
 struct Live {
     name: StreamName,
-    publisher: Publisher,
+    ingest: FlvIngest,
     handle: SessionHandle,
     ended: CancellationToken,
-    tracks: Demuxer,
-    ids: Vec<(TrackKey, TrackId)>,
-    bad_tags: u32,
-    /// Start of the `bad_tags` window.
-    bad_since: WallTime,
 }
 
 /// `S` is a TCP connection, with or without TLS.
@@ -190,12 +181,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     }
 
     fn pass_cues(&mut self) {
-        for CueMessage { cues, time } in self.session.take_cues() {
-            let Some(live) = &self.live else { return };
-            match cues {
-                Ok(cues) => cues.into_iter().for_each(|cue| live.publisher.cue(cue, time)),
-                Err(error) => live.publisher.warn_of_cue(&error),
-            }
+        let cues = self.session.take_cues();
+        if let Some(live) = &self.live {
+            live.ingest.pass_cues(cues);
         }
     }
 
@@ -246,35 +234,21 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     async fn event(&mut self, event: Event) -> Result<(), End> {
         match event {
             Event::Publish(request) => return self.publish(request).await,
-            Event::Unpublished => {
-                if let Some(live) = &mut self.live {
-                    live.tracks.finish();
-                }
-                self.deliver()?;
-                if let Some(live) = self.live.take() {
-                    self.idle.set_idle_since(Instant::now().into_std());
-                    tracing::info!(
-                        stream = %live.name, session = %live.handle.id(), peer = %self.peer,
-                        "RTMP publisher ended its stream"
-                    );
-                }
-            }
             Event::Close(why) => return Err(End::Refused(why)),
-            Event::Metadata(metadata) => {
-                if let Some(live) = &mut self.live {
-                    live.tracks.metadata(&metadata);
-                }
-            }
-            Event::Video(time, body) => {
-                let parsed = self.live.as_mut().map(|live| live.tracks.video(time, body));
-                self.count_bad_tag(parsed)?;
-            }
-            Event::Audio(time, body) => {
-                let parsed = self.live.as_mut().map(|live| live.tracks.audio(time, body));
-                self.count_bad_tag(parsed)?;
-            }
+            _ => {}
         }
-        self.deliver()
+        let Some(live) = &mut self.live else { return Ok(()) };
+        let has_ended = event == Event::Unpublished;
+        live.ingest.handle(event, self.deps.clock.now())?;
+        if has_ended {
+            self.idle.set_idle_since(Instant::now().into_std());
+            tracing::info!(
+                stream = %live.name, session = %live.handle.id(), peer = %self.peer,
+                "RTMP publisher ended its stream"
+            );
+            self.live = None;
+        }
+        Ok(())
     }
 
     /// Handles a publish request.
@@ -337,60 +311,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             .map_err(|error| (refusal_of(&error), error.to_string()))?;
         handle.connected();
         let ended = publisher.ended();
-        Ok(Live {
-            name: name.clone(),
-            publisher,
-            handle,
-            ended,
-            tracks: Demuxer::default(),
-            ids: Vec::new(),
-            bad_tags: 0,
-            bad_since: deps.clock.now(),
-        })
-    }
-
-    /// Passes pending track events to the publisher.
-    fn deliver(&mut self) -> Result<(), End> {
-        let Some(live) = self.live.as_deref_mut() else { return Ok(()) };
-        let now = self.deps.clock.now();
-        while let Some(event) = live.tracks.poll() {
-            live.apply(event, now)?;
-        }
-        Ok(())
-    }
-
-    /// Counts a dropped tag. Too many end the session.
-    fn count_bad_tag(&mut self, parsed: Option<Result<(), TagError>>) -> Result<(), End> {
-        let (Some(live), Some(Err(error))) = (self.live.as_deref_mut(), parsed) else {
-            return Ok(());
-        };
-        let now = self.deps.clock.now();
-        if now.micros_since(live.bad_since) > BAD_TAGS_WINDOW_MICROS {
-            (live.bad_tags, live.bad_since) = (0, now);
-        }
-        // Frames before their sequence header are common and do not count against the limit.
-        let counts = error != TagError::NoHeader;
-        live.bad_tags += u32::from(counts);
-        live.handle.counters().frames_dropped.fetch_add(1, Ordering::Relaxed);
-        metrics::counter!("headwater_rtmp_tags_dropped_total").increment(1);
-        if counts && live.bad_tags == 1 {
-            tracing::warn!(
-                stream = %live.name, session = %live.handle.id(), peer = %self.peer, %error,
-                "an RTMP tag was dropped"
-            );
-        }
-        if live.bad_tags > BAD_TAGS_MAX {
-            let why = format!("more than {BAD_TAGS_MAX} tags could not be read; the last: {error}");
-            return Err(End::Ended(Some(Refusal::Unavailable), why));
-        }
-        Ok(())
+        let ingest = FlvIngest::new(publisher, Arc::clone(handle.counters()));
+        Ok(Live { name: name.clone(), ingest, handle, ended })
     }
 
     fn ended_by_server(&self) -> End {
         if let Some(why) = self.live.as_ref().and_then(|live| live.handle.grant_ended()) {
             return End::Ended(Some(Refusal::Denied), why);
         }
-        match self.live.as_ref().and_then(|live| live.publisher.reason()) {
+        match self.live.as_ref().and_then(|live| live.ingest.publisher().reason()) {
             Some(reason) => end_of(reason),
             None => End::Ended(None, String::from("The server ended the session.")),
         }
@@ -412,84 +341,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     }
 }
 
-impl Live {
-    fn apply(&mut self, event: DemuxEvent, now: WallTime) -> Result<(), End> {
-        match event {
-            DemuxEvent::Announce(kind) => {
-                let added = self.publisher.add_track(kind);
-                self.added(TrackKey { kind, id: 0 }, added)?;
-            }
-            DemuxEvent::Configure(key, codec) => {
-                if self.track(key).is_none() {
-                    let added = self.add_extra_track(key, &codec);
-                    self.added(key, added)?;
-                }
-                let Some(track) = self.track(key) else { return Ok(()) };
-                if let Err(error) = self.publisher.configure(track, codec) {
-                    return self.on_push_error(error);
-                }
-            }
-            DemuxEvent::Label(key, labels) => {
-                if let Some(track) = self.track(key) {
-                    self.publisher.label(track, labels);
-                }
-            }
-            DemuxEvent::Frame(frame) => {
-                let Some(track) = self.track(frame.track) else { return Ok(()) };
-                self.handle.counters().frames_in.fetch_add(1, Ordering::Relaxed);
-                let DemuxedFrame { pts, dts, keyframe, payload, .. } = frame;
-                let raw = RawFrame { pts, dts, keyframe, capture: None, payload };
-                if let Err(error) = self.publisher.push(track, raw, now) {
-                    return self.on_push_error(error);
-                }
-            }
-            DemuxEvent::Warn(key, text) => {
-                metrics::counter!("headwater_rtmp_warnings_total", "warning" => key).increment(1);
-                self.publisher.warn(key, text);
-            }
-            DemuxEvent::Omit(key, text) => {
-                metrics::counter!("headwater_rtmp_warnings_total", "warning" => key).increment(1);
-                self.publisher.leave_out(key, text);
-            }
-            DemuxEvent::IntraRefresh => self.publisher.warn_of_intra_refresh(),
-        }
-        Ok(())
-    }
-
-    fn track(&self, key: TrackKey) -> Option<TrackId> {
-        self.ids.iter().find(|(known, _)| *known == key).map(|(_, id)| *id)
-    }
-
-    /// Adds a non-default track. Additional video tracks are layers of the first.
-    fn add_extra_track(&mut self, key: TrackKey, codec: &Codec) -> Result<TrackId, PushError> {
-        let base = self.ids.iter().find(|(other, _)| other.kind == key.kind);
-        match (base, codec.resolution()) {
-            (Some((_, base)), Some(size)) => self.publisher.add_layer(*base, size),
-            _ => self.publisher.add_track(key.kind),
-        }
-    }
-
-    fn added(&mut self, key: TrackKey, added: Result<TrackId, PushError>) -> Result<(), End> {
-        match added {
-            Ok(id) => {
-                self.ids.push((key, id));
-                Ok(())
-            }
-            Err(error) => self.on_push_error(error),
-        }
-    }
-
-    fn on_push_error(&mut self, error: PushError) -> Result<(), End> {
+impl From<IngestError> for End {
+    fn from(error: IngestError) -> Self {
         match error {
-            PushError::Ended(reason) => Err(end_of(reason)),
-            error if error.is_fatal() => {
-                Err(End::Ended(Some(Refusal::Unavailable), error.to_string()))
-            }
-            error => {
-                self.handle.counters().frames_dropped.fetch_add(1, Ordering::Relaxed);
-                tracing::debug!(stream = %self.name, %error, "a frame was dropped");
-                Ok(())
-            }
+            IngestError::Push(PushError::Ended(reason)) => end_of(reason),
+            other => Self::Ended(Some(Refusal::Unavailable), other.to_string()),
         }
     }
 }

@@ -8,8 +8,8 @@ use bytes::{Buf, BufMut, BytesMut};
 use super::error::RtmpError;
 
 /// C1, C2, S1 and S2.
-const PACKET_BYTES: usize = 1_536;
-const VERSION: u8 = 3;
+pub(crate) const PACKET_BYTES: usize = 1_536;
+pub(crate) const VERSION: u8 = 3;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {

@@ -2,16 +2,19 @@
 //!
 //! [`session`] is the sans-I/O protocol, built on [`handshake`], [`chunk`] and [`amf0`]. [`flv`]
 //! parses tags and [`tracks`] turns them into frames. [`RtmpServer`] drives them. Playback is
-//! not supported.
+//! not supported. [`client`] is the other side, for sources and targets.
 
 pub mod amf0;
 pub mod chunk;
+#[doc(hidden)]
+pub mod client;
 mod connection;
 mod cue;
 mod deprecated;
 pub mod error;
 pub mod flv;
 pub mod handshake;
+mod ingest;
 mod login;
 mod metric_help;
 #[cfg(test)]
@@ -26,6 +29,8 @@ pub mod target;
 pub(crate) mod testing;
 pub mod tracks;
 
+#[doc(hidden)]
+pub use ingest::{FlvIngest, IngestError};
 #[doc(hidden)]
 pub use metric_help::METRICS;
 pub use options::{RtmpDeps, RtmpOptions};

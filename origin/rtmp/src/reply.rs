@@ -30,6 +30,7 @@ pub mod kind {
 /// User control event types (RTMP 1.0 §7.1.7).
 pub(super) mod user_control {
     pub(crate) const STREAM_BEGIN: u16 = 0;
+    pub(crate) const SET_BUFFER_LENGTH: u16 = 3;
     pub(crate) const PING_REQUEST: u16 = 6;
     pub(crate) const PING_RESPONSE: u16 = 7;
 }
@@ -42,12 +43,12 @@ const WINDOW_BYTES: u32 = 2_500_000;
 const LIMIT_DYNAMIC: u8 = 2;
 
 /// Enhanced RTMP v2 capabilities: multitrack (2), `ModEx` (4), nanosecond offsets (8).
-const CAPS_EX: f64 = 14.0;
+pub(crate) const CAPS_EX: f64 = 14.0;
 /// Enhanced RTMP v2: the server can forward the codec.
 const CAN_FORWARD: f64 = 4.0;
 /// Supported codecs.
-const VIDEO_FOUR_CCS: [&str; 4] = ["avc1", "hvc1", "av01", "vp09"];
-const AUDIO_FOUR_CCS: [&str; 2] = ["Opus", "mp4a"];
+pub(crate) const VIDEO_FOUR_CCS: [&str; 4] = ["avc1", "hvc1", "av01", "vp09"];
+pub(crate) const AUDIO_FOUR_CCS: [&str; 2] = ["Opus", "mp4a"];
 
 /// Writes replies into a buffer that the driver sends.
 #[derive(Debug, Default)]
@@ -67,10 +68,21 @@ impl Replies {
         &mut self.out
     }
 
-    fn control(&mut self, kind: u8, payload: &[u8]) {
+    pub(crate) fn control(&mut self, kind: u8, payload: &[u8]) {
         let payload = Bytes::copy_from_slice(payload);
         let message = Message { kind, stream: 0, timestamp: 0, payload };
         self.writer.write(CHUNK_STREAM_CONTROL, &message, &mut self.out);
+    }
+
+    /// Announces our chunk size, and uses it from now on.
+    pub(crate) fn raise_chunk_size(&mut self) {
+        self.control(kind::SET_CHUNK_SIZE, &CHUNK_BYTES.to_be_bytes());
+        self.writer.set_chunk_size(CHUNK_BYTES);
+    }
+
+    /// Media or metadata, each kind on a chunk stream of its own.
+    pub(crate) fn media(&mut self, message: &Message) {
+        self.writer.write(message.kind, message, &mut self.out);
     }
 
     /// An acknowledgement of `received` bytes (modulo 2^32).
@@ -119,8 +131,7 @@ impl Replies {
         self.control(kind::WINDOW_ACK_SIZE, &WINDOW_BYTES.to_be_bytes());
         let [a, b, c, d] = WINDOW_BYTES.to_be_bytes();
         self.control(kind::SET_PEER_BANDWIDTH, &[a, b, c, d, LIMIT_DYNAMIC]);
-        self.control(kind::SET_CHUNK_SIZE, &CHUNK_BYTES.to_be_bytes());
-        self.writer.set_chunk_size(CHUNK_BYTES);
+        self.raise_chunk_size();
         self.user_control(user_control::STREAM_BEGIN, [0; 4]);
         let properties = Value::object([
             // Encoders look for the prefix.

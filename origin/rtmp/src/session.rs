@@ -93,6 +93,12 @@ pub enum Event {
     Close(String),
 }
 
+/// What a server has sent to a client.
+pub(crate) enum Received {
+    Command(Vec<Value>),
+    Media(Event),
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
     /// Before `connect`.
@@ -159,6 +165,38 @@ impl Session {
             unacknowledged: 0,
             ack_window: ACK_WINDOW_DEFAULT,
             cues: Vec::new(),
+        }
+    }
+
+    /// The receiving half of a client, after its handshake: takes media, and leaves commands alone.
+    pub(crate) fn of_client(limits: SessionLimits) -> Self {
+        let reader = ChunkReader::new(publishing(&limits));
+        Self { handshake: None, reader, state: State::Live(0), ..Self::new(limits, 0) }
+    }
+
+    pub(crate) fn replies(&mut self) -> &mut Replies {
+        &mut self.replies
+    }
+
+    /// [`Self::handle`] for a client.
+    pub(crate) fn next_for_client(
+        &mut self,
+        input: &mut BytesMut,
+    ) -> Result<Option<Received>, RtmpError> {
+        loop {
+            if let Some(event) = self.next_of_aggregate()? {
+                return Ok(Some(Received::Media(event)));
+            }
+            let Some(message) = self.reader.read(input)? else { return Ok(None) };
+            let command = match message.kind {
+                kind::COMMAND_AMF0 => &message.payload,
+                kind::COMMAND_AMF3 => without_wrapper(&message.payload),
+                _ => match self.message(message)? {
+                    Some(event) => return Ok(Some(Received::Media(event))),
+                    None => continue,
+                },
+            };
+            return Ok(Some(Received::Command(amf0::decode_all(command)?)));
         }
     }
 
@@ -339,6 +377,11 @@ impl Session {
             }
         }
         Ok(None)
+    }
+
+    /// The body of a data tag in an FLV file.
+    pub(crate) fn script_tag(&mut self, body: &[u8]) -> Option<Event> {
+        self.data(kind::DATA_AMF0, body)
     }
 
     /// Metadata is only a hint, so invalid or oversized messages are ignored.

@@ -92,6 +92,11 @@ impl TsIngest {
         &self.publisher
     }
 
+    /// The publisher, for tracks that do not come in MPEG-TS.
+    pub fn publisher_mut(&mut self) -> &mut Publisher {
+        &mut self.publisher
+    }
+
     /// The totals so far.
     #[must_use]
     pub fn counts(&self) -> TsCounts {
@@ -261,6 +266,9 @@ impl TsIngest {
         let units = stream.parser.push(pes);
         if stream.parser.has_intra_refresh() && self.warned.insert("ts-intra-refresh") {
             self.publisher.warn_of_intra_refresh();
+        }
+        if stream.parser.lacks_sets() && self.warned.insert("ts-parameter-sets") {
+            self.publisher.warn_of_missing_parameter_sets();
         }
         if self.buffered() > BUFFERED_BYTES_MAX {
             self.lost(Some(pes.pid), LostReason::TooLarge);

@@ -1,6 +1,5 @@
-//! The HTTP and HTTPS client for webhooks, key sets and ACME.
+//! The HTTP and HTTPS client for webhooks, key sets, ACME and sources.
 
-use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::anyhow;
@@ -11,14 +10,16 @@ use http::header::{AUTHORIZATION, HeaderValue, USER_AGENT};
 use http::uri::Uri;
 use http::{Request, Response};
 use http_body_util::{BodyExt as _, Full, Limited};
+use hyper::body::Incoming;
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
-use rustls::{ClientConfig, RootCertStore};
+use rustls::ClientConfig;
 use tokio::sync::OnceCell;
 
 use crate::provider;
+use crate::trust::system_roots;
 
 /// Far more than any key set, certificate chain or webhook answer.
 const RESPONSE_BYTES_MAX: usize = 256 << 10;
@@ -31,23 +32,37 @@ type Pool = Client<HttpsConnector<HttpConnector>, Full<Bytes>>;
 pub struct HttpsClient(Arc<OnceCell<Pool>>);
 
 impl HttpsClient {
+    /// A client that trusts what `config` does.
+    #[must_use]
+    pub fn with_config(config: ClientConfig) -> Self {
+        Self(Arc::new(OnceCell::from(new_pool(config))))
+    }
+
     /// Sends a request and reads the response, without following redirects. The caller limits the
     /// time. A user and password in the URL become `Authorization: Basic`.
     ///
     /// # Errors
     /// There is no complete response, or it is too large. The message does not contain the URL.
     pub async fn send(&self, request: Request<Bytes>) -> anyhow::Result<Response<Bytes>> {
+        let (head, body) = self.open(request).await?.into_parts();
+        let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
+        let body = body.map_err(|error| anyhow!("cannot read the response: {error}"))?;
+        Ok(Response::from_parts(head, body.to_bytes()))
+    }
+
+    /// Like [`Self::send`], for a response of any size, which the caller reads.
+    ///
+    /// # Errors
+    /// There is no response.
+    pub async fn open(&self, request: Request<Bytes>) -> anyhow::Result<Response<Incoming>> {
         let pool =
-            self.0.get_or_try_init(|| async { tokio::task::spawn_blocking(new_pool).await? });
+            self.0.get_or_try_init(|| async { tokio::task::spawn_blocking(default_pool).await? });
         let pool = pool.await?;
         let mut request = request.map(Full::new);
         let agent = HeaderValue::from_static(concat!("headwater/", env!("CARGO_PKG_VERSION")));
         request.headers_mut().insert(USER_AGENT, agent);
         move_login_to_header(&mut request)?;
-        let (head, body) = pool.request(request).await?.into_parts();
-        let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
-        let body = body.map_err(|error| anyhow!("cannot read the response: {error}"))?;
-        Ok(Response::from_parts(head, body.to_bytes()))
+        Ok(pool.request(request).await?)
     }
 }
 
@@ -63,26 +78,17 @@ fn move_login_to_header<B>(request: &mut Request<B>) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn new_pool() -> anyhow::Result<Pool> {
-    let mut found = rustls_native_certs::load_native_certs();
-    for error in &found.errors {
-        tracing::warn!(%error, "cannot read some trusted root certificates");
-    }
-    if std::env::var_os("SSL_CERT_FILE").is_some() {
-        // The library then reads that file alone.
-        let system =
-            rustls_native_certs::load_certs_from_paths(None, Some(Path::new("/etc/ssl/certs")));
-        found.certs.extend(system.certs);
-    }
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(found.certs);
+fn default_pool() -> anyhow::Result<Pool> {
     let config =
         ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
-    let config = config.with_root_certificates(roots).with_no_client_auth();
+    Ok(new_pool(config.with_root_certificates(system_roots()).with_no_client_auth()))
+}
+
+fn new_pool(config: ClientConfig) -> Pool {
     let mut tcp = HttpConnector::new();
     tcp.enforce_http(false);
     tcp.set_nodelay(true);
     let connector = HttpsConnectorBuilder::new().with_tls_config(config).https_or_http();
     let connector = connector.enable_http1().wrap_connector(tcp);
-    Ok(Client::builder(TokioExecutor::new()).pool_timer(TokioTimer::new()).build(connector))
+    Client::builder(TokioExecutor::new()).pool_timer(TokioTimer::new()).build(connector)
 }

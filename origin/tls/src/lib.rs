@@ -7,6 +7,7 @@ mod client;
 mod files;
 mod metric_help;
 mod order;
+mod trust;
 
 pub use acme::{Acme, AcmeOptions, Store};
 pub use certificates::Certificates;
@@ -15,6 +16,7 @@ pub use files::CertificateFiles;
 #[doc(hidden)]
 pub use metric_help::METRICS;
 pub use order::{ACME_PROTOCOL, ChallengeKind};
+pub use trust::{Fingerprint, Untrusted, remote_config};
 
 use std::sync::Arc;
 

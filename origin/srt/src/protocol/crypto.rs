@@ -167,6 +167,14 @@ impl Crypto {
         }
     }
 
+    /// For the side that chooses the first key. [`Self::accepted`] is the message that offers it.
+    pub(super) fn offering(mut secret: Secret, material: &KeyMaterial, key_packets: u64) -> Self {
+        let accepted = secret.seal(material);
+        let mut crypto = Self { accepted, ..Self::new(secret, key_packets) };
+        crypto.install(material);
+        crypto
+    }
+
     /// The key material last accepted.
     pub(super) fn accepted(&self) -> &[u8] {
         &self.accepted

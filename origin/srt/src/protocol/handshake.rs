@@ -7,6 +7,9 @@ use super::reject;
 
 /// Handshake types. Values from [`FAILURE`] up, except the highest few, are rejections.
 pub(super) const INDUCTION: u32 = 1;
+/// A rendezvous peer's first handshake, and the last one, which it waits for.
+pub(super) const WAVE: u32 = 0;
+pub(super) const AGREEMENT: u32 = u32::MAX - 1;
 pub(super) const CONCLUSION: u32 = u32::MAX;
 pub(super) const FAILURE: u32 = 1_000;
 /// The only rejection that version 4 callers know.
@@ -33,7 +36,6 @@ const GROUP: u16 = 8;
 /// Flags in a conclusion's extension field: which extensions follow.
 pub(super) const HAS_REQUEST: u16 = 1;
 pub(super) const HAS_KEY: u16 = 2;
-#[cfg(test)]
 pub(super) const HAS_CONFIG: u16 = 4;
 
 /// The libsrt versions that we report. Up to 1.2, libsrt uses the version 4 handshake.
@@ -121,11 +123,11 @@ pub(super) fn capabilities(library: u32, flags: u32, receives: u16, sends: u16) 
     [library, flags, delays].map(u32::to_be_bytes).concat()
 }
 
-/// A caller's parsed handshake extensions.
+/// A peer's parsed handshake extensions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Extensions {
     pub(super) library: u32,
-    /// The caller's receive latency in milliseconds.
+    /// The peer's receive latency in milliseconds.
     pub(super) receive_delay: u16,
     /// The receive latency that it proposes for us, in milliseconds.
     pub(super) send_delay: u16,
@@ -135,18 +137,27 @@ pub(super) struct Extensions {
 
 impl Extensions {
     /// Parses the extensions of a version 5 conclusion. The error is a reject code.
-    pub(super) fn parse(mut extensions: &[u8]) -> Result<Self, u32> {
+    pub(super) fn parse(extensions: &[u8]) -> Result<Self, u32> {
+        Self::read(extensions, HS_REQUEST, KM_REQUEST)
+    }
+
+    /// The same for the response to a conclusion.
+    pub(super) fn parse_response(extensions: &[u8]) -> Result<Self, u32> {
+        Self::read(extensions, HS_RESPONSE, KM_RESPONSE)
+    }
+
+    fn read(mut extensions: &[u8], capabilities: u16, keys: u16) -> Result<Self, u32> {
         let (mut requested, mut is_srt) = (Self::default(), false);
         while let Some(head) = word(extensions, 0) {
             let (kind, length) = ((head >> 16) as u16, (head & 0xffff) as usize * 4);
             let (content, rest) = extensions[4..].split_at_checked(length).ok_or(reject::ROGUE)?;
             extensions = rest;
             match kind {
-                HS_REQUEST => {
+                _ if kind == capabilities => {
                     requested.read_capabilities(content)?;
                     is_srt = true;
                 }
-                KM_REQUEST => requested.key_material = Some(content.to_vec()),
+                _ if kind == keys => requested.key_material = Some(content.to_vec()),
                 STREAM_ID if length <= STREAM_ID_BYTES_MAX => requested.stream_id = text(content),
                 STREAM_ID => return Err(reject::ROGUE),
                 CONGESTION if text(content) != b"live" => return Err(reject::CONGESTION),
@@ -179,7 +190,7 @@ fn text(content: &[u8]) -> Vec<u8> {
     text
 }
 
-#[cfg(test)]
+/// Appends an extension that is a string.
 pub(super) fn extend_text(body: &mut Vec<u8>, kind: u16, text: &[u8]) {
     let mut text = text.to_vec();
     text.resize(text.len().next_multiple_of(4), 0);

@@ -1,8 +1,10 @@
-//! Sans-I/O SRT listener in live mode (draft-sharabayko-srt-01).
+//! Sans-I/O SRT in live mode (draft-sharabayko-srt-01).
 //!
 //! A [`Listener`] takes datagrams and the time, and yields datagrams, events and the next timeout.
-//! Its user interprets stream ids and calls [`Listener::accept`] or [`Listener::reject`].
+//! Its user interprets stream ids and calls [`Listener::accept`] or [`Listener::reject`]. A [`Caller`]
+//! is the other side, of one connection.
 
+mod caller;
 mod clock;
 mod connection;
 mod crypto;
@@ -20,6 +22,7 @@ mod simulation;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+pub(crate) use caller::{Call, Caller};
 pub use fuzz::fuzz_target;
 pub(crate) use listener::{Listener, REFUSAL_DELAY};
 pub(crate) use packet::PAYLOAD_BYTES_MAX;

@@ -101,6 +101,15 @@ impl Parser {
         }
     }
 
+    /// Whether the last keyframe came without usable parameter sets.
+    pub(super) fn lacks_sets(&self) -> bool {
+        match self {
+            Self::H264(assembler) => assembler.lacks_sets(),
+            Self::H265(assembler) => assembler.lacks_sets(),
+            _ => false,
+        }
+    }
+
     /// Bytes of the incomplete frame.
     pub(super) fn buffered(&self) -> usize {
         match self {
