@@ -17,6 +17,8 @@ use symphonia_core::packet::PacketRef;
 use symphonia_core::units::{Duration, Timestamp};
 use thiserror::Error;
 
+use super::PcmFormat;
+
 /// Sample rate of all decoded audio.
 pub(super) const RATE: u32 = 48_000;
 /// Maximum size of an encoded Opus packet: the codec's limit for one frame.
@@ -105,6 +107,8 @@ enum AnyDecoder {
     MpegAudio(Box<MpaDecoder>),
     /// With the sample rate, which only the frame headers carry.
     Ac3(Box<dyn oxideav_core::Decoder>, u32),
+    /// With the sample rate.
+    Pcm(PcmFormat, u32),
 }
 
 /// Decodes packets of one configuration to mono or stereo at [`RATE`].
@@ -157,6 +161,11 @@ impl Decoder {
         let decoder = oxideav_ac3::decoder::make_decoder(&parameters)?;
         let inner = AnyDecoder::Ac3(decoder, header.sample_rate);
         Ok(Self { inner, channels: channels.into(), resampler: None })
+    }
+
+    /// For interleaved samples in mono or stereo.
+    pub(super) fn pcm(format: PcmFormat, rate: u32, channels: usize) -> Self {
+        Self { inner: AnyDecoder::Pcm(format, rate), channels, resampler: None }
     }
 
     /// The resampler's delay, in samples at [`RATE`].
@@ -213,6 +222,11 @@ impl Decoder {
                     }
                 }
                 (rate, decoded)
+            }
+            AnyDecoder::Pcm(format, rate) => {
+                let samples = format.decode(packet);
+                let plane = |at| samples.chunks_exact(channels).map(|all| all[at]).collect();
+                (*rate, (0..channels).map(plane).collect())
             }
             AnyDecoder::MpegAudio(decoder) => {
                 let packet = PacketRef::new(0, Timestamp::new(0), Duration::new(0), packet);

@@ -5,6 +5,7 @@
 
 mod codecs;
 mod converter;
+mod pcm;
 mod recode;
 
 use std::collections::HashMap;
@@ -21,7 +22,8 @@ use parking_lot::Mutex;
 
 pub use self::codecs::AudioTarget;
 use self::converter::Converter;
-pub use self::recode::aac_recoder;
+pub use self::pcm::PcmFormat;
+pub use self::recode::{aac_recoder, pcm_recoder};
 #[doc(hidden)]
 pub use crate::deprecated::audio::*;
 

@@ -1,16 +1,19 @@
-//! Transcodes MPEG audio and AC-3, which no output carries, to AAC at ingest. Keeps the publisher's
-//! timestamps.
+//! Transcodes MPEG audio, AC-3 and PCM, which no output carries, to AAC at ingest. Keeps the
+//! publisher's timestamps.
 
 use bytes::Bytes;
 use headwater_live::recode::{RecodeError, Recoder, SourceHeader};
 use headwater_media::{ClockRate, Codec, MediaTime};
 
-use super::AudioOptions;
 use super::codecs::{AudioTarget, Decoder, Encoder, Planes, RATE};
+use super::{AudioOptions, PcmFormat};
 
 /// Maximum deviation of a timestamp from the sample count before resynchronising. Muxers round, and
 /// some do not align PES packets with frames.
 const SLACK_TICKS: i64 = RATE as i64 / 25;
+
+/// 48 kb/s for G.711, whose narrow band needs no more.
+const PCM_BITS_PER_SAMPLE: u32 = 6;
 
 /// One track's decoder and encoder.
 struct AacRecoder {
@@ -33,7 +36,27 @@ pub fn aac_recoder(header: &SourceHeader) -> Result<Box<dyn Recoder>, RecodeErro
         SourceHeader::Mpeg(header) => Decoder::mpeg_audio(header)?,
         SourceHeader::Ac3(header) => Decoder::ac3(header)?,
     };
-    let bitrate_bps = AudioOptions::default().bitrate_bps;
+    recoder(decoder, AudioOptions::default().bitrate_bps)
+}
+
+/// Creates a transcoder from interleaved PCM to AAC.
+///
+/// # Errors
+/// There are more than two channels, or the sample rate is none that audio has.
+pub fn pcm_recoder(
+    format: PcmFormat,
+    rate: u32,
+    channels: u8,
+) -> Result<Box<dyn Recoder>, RecodeError> {
+    if !(1..=2).contains(&channels) || !(8_000..=96_000).contains(&rate) {
+        return Err(format!("{channels} channels at {rate} Hz are not supported").into());
+    }
+    let bitrate_bps = PCM_BITS_PER_SAMPLE * rate * u32::from(channels);
+    let bitrate_bps = bitrate_bps.min(AudioOptions::default().bitrate_bps);
+    recoder(Decoder::pcm(format, rate, channels.into()), bitrate_bps)
+}
+
+fn recoder(decoder: Decoder, bitrate_bps: u32) -> Result<Box<dyn Recoder>, RecodeError> {
     let encoder = Encoder::new(AudioTarget::Aac, decoder.channels, bitrate_bps)?;
     let planes = vec![Vec::new(); decoder.channels];
     Ok(Box::new(AacRecoder { decoder, encoder, planes, next: None, since: None, out: 0 }))

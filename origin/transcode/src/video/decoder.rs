@@ -1,4 +1,4 @@
-//! Decodes a track's frames: ordinary H.264 with openh264, all else with ffmpeg.
+//! Decodes a track's frames: ordinary H.264 and VP8 within the process, all else with ffmpeg.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -8,11 +8,13 @@ use headwater_media::codec::{Resolution, nal};
 use headwater_media::{ClockRate, Codec, Frame};
 use openh264::OpenH264API;
 use openh264::decoder::{DecoderConfig, Flush};
+use oxideav_vp8::Vp8DecoderState;
 
 use super::TranscodeError;
+use super::colors::Colors;
 use super::ffmpeg::{Ffmpeg, Input};
 use super::ladder::{is_interlaced, is_plain_h264};
-use super::raw_frame::{Colors, RawFrame};
+use super::raw_frame::RawFrame;
 
 /// openh264 decodes larger frames, but not in real time.
 const BUILT_IN_PIXELS_MAX: u64 = 1_920 * 1_088;
@@ -45,17 +47,28 @@ fn pixels(codec: &Codec) -> u64 {
 
 /// Whether the built-in decoder cannot take this codec.
 pub(super) fn needs_ffmpeg(codec: &Codec) -> bool {
-    !matches!(codec, Codec::H264(config) if is_plain_h264(config) && pixels(codec) <= BUILT_IN_PIXELS_MAX)
+    let is_known = match codec {
+        Codec::H264(config) => is_plain_h264(config),
+        other => matches!(other, Codec::Vp8(_)),
+    };
+    !is_known || pixels(codec) > BUILT_IN_PIXELS_MAX
 }
 
 impl Decoder {
     /// The built-in decoder; see [`needs_ffmpeg`].
     pub(super) fn built_in(codec: &Codec) -> Result<Self, TranscodeError> {
-        Ok(Self { codec: codec.clone(), engine: Engine::BuiltIn(BuiltIn::new()?) })
+        Ok(Self {
+            codec: codec.clone(),
+            engine: Engine::BuiltIn(BuiltIn::new(matches!(codec, Codec::Vp8(_)))?),
+        })
     }
 
     /// A child process that also deinterlaces, and converts to even sides and 8-bit 4:2:0.
-    pub(super) fn ffmpeg(codec: &Codec, program: &Path) -> Result<Self, TranscodeError> {
+    pub(super) fn ffmpeg(
+        codec: &Codec,
+        keyframe: &Frame,
+        program: &Path,
+    ) -> Result<Self, TranscodeError> {
         let (tag, options) = match codec {
             Codec::H264(_) => (b"H264", ""),
             Codec::H265(_) => (b"HEVC", "-c:v hevc"),
@@ -68,7 +81,7 @@ impl Decoder {
         let threads = if pixels(codec) > ONE_THREAD_PIXELS_MAX { 3 } else { 1 };
         let is_interlaced = matches!(codec, Codec::H264(config) if is_interlaced(config));
         let deinterlace = if is_interlaced { "yadif=deint=interlaced," } else { "" };
-        let range = Colors::of(codec).range_name();
+        let range = Colors::of(codec, &keyframe.payload).range_name();
         let before = format!("-filter_threads 1 -threads {threads} {options}");
         let after = format!(
             "-vf {deinterlace}scale={width}:{height}:out_range={range},format=yuv420p -enc_time_base 1:90000 \
@@ -151,9 +164,27 @@ fn elementary(codec: &Codec, frame: &Frame) -> Result<Bytes, TranscodeError> {
     Ok(data.into())
 }
 
-/// openh264. It returns no timestamps, so each raw frame gets the lowest that is waiting.
+enum Library {
+    H264(openh264::decoder::Decoder),
+    Vp8(Box<Vp8DecoderState>),
+}
+
+impl Library {
+    /// `None` if the frame cannot be decoded, and `Some(None)` if it is held for reordering.
+    fn decode(&mut self, data: &[u8]) -> Option<Option<RawFrame>> {
+        match self {
+            Self::H264(decoder) => match decoder.decode(data).ok()? {
+                Some(raw_frame) => RawFrame::copy_of(&raw_frame).map(Some),
+                None => Some(None),
+            },
+            Self::Vp8(decoder) => RawFrame::from_vp8(&decoder.decode_frame(data).ok()?).map(Some),
+        }
+    }
+}
+
+/// A library returns no timestamps, so each raw frame gets the lowest that is waiting.
 struct BuiltIn {
-    decoder: openh264::decoder::Decoder,
+    decoder: Library,
     /// Highest first.
     waiting: Vec<i64>,
     ready: VecDeque<Decoded>,
@@ -162,11 +193,16 @@ struct BuiltIn {
 }
 
 impl BuiltIn {
-    fn new() -> Result<Self, TranscodeError> {
-        // Flushing after each frame breaks B-frames.
-        let config = DecoderConfig::new().flush_after_decode(Flush::NoFlush);
-        let decoder =
-            openh264::decoder::Decoder::with_api_config(OpenH264API::from_source(), config)?;
+    fn new(is_vp8: bool) -> Result<Self, TranscodeError> {
+        let decoder = if is_vp8 {
+            let decoder = Vp8DecoderState::new().with_max_pixels_per_frame(BUILT_IN_PIXELS_MAX);
+            Library::Vp8(Box::new(decoder))
+        } else {
+            // Flushing after each frame breaks B-frames.
+            let config = DecoderConfig::new().flush_after_decode(Flush::NoFlush);
+            let api = OpenH264API::from_source();
+            Library::H264(openh264::decoder::Decoder::with_api_config(api, config)?)
+        };
         Ok(Self { decoder, waiting: Vec::new(), ready: VecDeque::new(), has_failed: false })
     }
 
@@ -174,21 +210,22 @@ impl BuiltIn {
         if self.has_failed && keyframe {
             let lost = self.waiting.drain(..).rev().map(|pts| (pts, None));
             let ready = self.ready.drain(..).chain(lost).collect();
-            *self = Self { ready, ..Self::new()? };
+            *self = Self { ready, ..Self::new(matches!(self.decoder, Library::Vp8(_)))? };
         }
         self.waiting.insert(self.waiting.partition_point(|known| *known > pts), pts);
-        let raw_frame = match (!self.has_failed).then(|| self.decoder.decode(data)) {
-            Some(Ok(None)) if self.waiting.len() <= REORDER_MAX => return Ok(()),
-            Some(Ok(Some(raw_frame))) => RawFrame::copy_of(&raw_frame),
-            _ => None,
-        };
+        let decoded = if self.has_failed { None } else { self.decoder.decode(data) };
+        if matches!(decoded, Some(None)) && self.waiting.len() <= REORDER_MAX {
+            return Ok(());
+        }
+        let raw_frame = decoded.flatten();
         self.has_failed |= raw_frame.is_none();
         self.ready.extend(self.waiting.pop().map(|pts| (pts, raw_frame)));
         Ok(())
     }
 
     fn flush(&mut self) -> Result<(), TranscodeError> {
-        let held = self.decoder.flush_remaining()?;
+        let Library::H264(decoder) = &mut self.decoder else { return Ok(()) };
+        let held = decoder.flush_remaining()?;
         let mut held = held.iter().map(RawFrame::copy_of);
         self.ready.extend(self.waiting.drain(..).rev().map(|pts| (pts, held.next().flatten())));
         Ok(())

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use futures_util::future::OptionFuture;
 use headwater_media::bus::FrameRef;
-use headwater_media::{Cursor, GroupHeader, GroupSeq, Item, Start, Track};
+use headwater_media::{Codec, Cursor, GroupHeader, GroupSeq, Item, Start, Track};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
@@ -141,8 +141,11 @@ impl Decoding {
                 return Ok(());
             }
             let codec = &header.config.codec;
-            let decoder = match self.prefers_ffmpeg || needs_ffmpeg(codec) {
-                true => Decoder::ffmpeg(codec, &self.transcoder.options.ffmpeg)?,
+            // ffmpeg's VP8 decoder is several times as fast as the built-in one.
+            let is_faster = matches!(codec, Codec::Vp8(_))
+                && ffmpeg::is_installed(&self.transcoder.options.ffmpeg);
+            let decoder = match self.prefers_ffmpeg || is_faster || needs_ffmpeg(codec) {
+                true => Decoder::ffmpeg(codec, frame, &self.transcoder.options.ffmpeg)?,
                 false => Decoder::built_in(codec)?,
             };
             self.decoder = Some((decoder, header.clone()));

@@ -7,11 +7,11 @@ use headwater_media::{PlannedRendition, TrackConfig};
 use openh264::OpenH264API;
 use openh264::encoder::{
     BitRate, Complexity, EncoderConfig, FrameRate, Level, Profile, QpRange, RateControlMode,
-    VuiConfig,
 };
 
+use super::colors::Colors;
 use super::ffmpeg::{Ffmpeg, Input};
-use super::raw_frame::{Colors, RawFrame};
+use super::raw_frame::RawFrame;
 use super::{BUILT_IN_ENCODER, TranscodeError, VideoOptions};
 
 /// ffmpeg makes a keyframe where the timestamp, in frames, is a multiple of this. Its encoders
@@ -33,10 +33,10 @@ impl Encoder {
         options: &VideoOptions,
         plan: &PlannedRendition,
         source: &TrackConfig,
+        colors: Colors,
     ) -> Result<Self, TranscodeError> {
         let fps = f64::from(source.rate.hz()) / f64::from(source.parts.frame_ticks.max(1));
         let fps = fps.round().clamp(1.0, 240.0) as u32;
-        let colors = Colors::of(&source.codec);
         if options.encoder != BUILT_IN_ENCODER {
             let input = Input { tag: *b"I420", size: plan.resolution, ticks_per_second: fps };
             let (before, after) = ffmpeg_arguments(&options.encoder, plan, fps, colors);
@@ -45,7 +45,6 @@ impl Encoder {
         }
         // openh264 plans for 60 fps at most.
         let planned_fps = fps.min(60);
-        let vui = if colors.is_bt709 { VuiConfig::bt709() } else { VuiConfig::bt601() };
         let config = EncoderConfig::new()
             .max_frame_rate(FrameRate::from_hz(planned_fps as f32))
             .bitrate(BitRate::from_bps(plan.bitrate / fps * planned_fps))
@@ -57,7 +56,7 @@ impl Encoder {
                 42 => Level::Level_4_2,
                 _ => Level::Level_5_2,
             })
-            .vui(vui.full_range(colors.full_range))
+            .vui(colors.vui())
             .complexity(Complexity::Medium)
             .skip_frames(false)
             .qp(QpRange::new(QP.0, QP.1))
@@ -154,12 +153,11 @@ fn ffmpeg_arguments(
         ),
         _ => ("", ""),
     };
-    let (bitrate, range) = (plan.bitrate, colors.range_name());
-    let matrix = if colors.is_bt709 { "bt709" } else { "smpte170m" };
+    let (bitrate, colors) = (plan.bitrate, colors.filter());
     // With NUT the parameter sets are global; `dump_extra` repeats them before each keyframe.
     let after = format!(
         "-c:v {encoder} {own} -bf 0 -g {KEYFRAME_TICKS} -b:v {bitrate} -maxrate {bitrate} -bufsize {bitrate} \
-         -vf setparams=range={range}:colorspace={matrix}:color_primaries={matrix}:color_trc={matrix}{filter} \
+         -vf {colors}{filter} \
          -enc_time_base 1:{fps} \
          -force_key_frames expr:lt(mod(round(t*{fps}),{KEYFRAME_TICKS}),1) -bsf:v dump_extra"
     );

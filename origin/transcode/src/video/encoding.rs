@@ -14,6 +14,7 @@ use headwater_media::{Codec, ConfigVersion, Frame, GroupHeader, PlannedRendition
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
+use super::colors::Colors;
 use super::encoder::Encoder;
 use super::ffmpeg::IN_FLIGHT_MAX;
 use super::ladder::Rung;
@@ -52,6 +53,7 @@ struct Session {
     encoder: Encoder,
     plan: PlannedRendition,
     source: Arc<TrackConfig>,
+    colors: Colors,
     units: h264::AccessUnits,
     config: Option<Arc<TrackConfig>>,
     /// The scaled raw frames that are in the encoder.
@@ -130,8 +132,12 @@ impl Encoding {
             self.drain().await?;
             let plan = self.setup.rung.plan(&header.config, self.setup.first_version);
             let plan = plan.ok_or(CodecError::Unsupported("a rendition of this frame size"))?;
+            let keyframe = source.group.frame(0).map_or(&[][..], |frame| &frame.payload);
+            let colors = Colors::of(&header.config.codec, keyframe);
+            let options = &self.setup.transcoder.options;
             self.session = Some(Session {
-                encoder: Encoder::new(&self.setup.transcoder.options, &plan, &header.config)?,
+                encoder: Encoder::new(options, &plan, &header.config, colors)?,
+                colors,
                 plan,
                 source: Arc::clone(&header.config),
                 units: h264::AccessUnits::default(),
@@ -178,8 +184,8 @@ impl Encoding {
             return Err(error);
         };
         tracing::warn!(%error, "restarting the video encoder");
-        session.encoder =
-            Encoder::new(&self.setup.transcoder.options, &session.plan, &session.source)?;
+        let options = &self.setup.transcoder.options;
+        session.encoder = Encoder::new(options, &session.plan, &session.source, session.colors)?;
         let mut again = session.in_flight.iter();
         again.try_for_each(|timed| session.encoder.send(&timed.raw_frame, timed.source.index == 0))
     }

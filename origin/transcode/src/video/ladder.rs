@@ -113,13 +113,11 @@ pub(super) fn scaled(size: Resolution, lines: u32) -> Option<Resolution> {
 
 impl Ladder {
     /// The rungs for a source: those below it, and with `repair` one of its own size if some WebRTC
-    /// players need that.
+    /// players, targets or recordings need that.
     pub(super) fn rungs_for(&self, source: &Codec, repair: bool) -> Vec<Rung> {
         let Some(size) = source.display_size() else { return Vec::new() };
         let lines = size.width.min(size.height) & !1;
-        // Not every browser has VP9 or AV1.
-        let is_everywhere =
-            matches!(source, Codec::H264(_) | Codec::Vp8(_)) && !needs_repair(source);
+        let is_everywhere = matches!(source, Codec::H264(_)) && !needs_repair(source);
         let is_useful = |rung: &Rung| {
             rung.lines < lines
                 || (rung.lines == lines && (rung.bitrate.is_some() || !is_everywhere))

@@ -4,7 +4,6 @@ use bytes::Bytes;
 use fast_image_resize::images::{TypedImage, TypedImageRef};
 use fast_image_resize::pixels::U8;
 use fast_image_resize::{FilterType, ResizeAlg, ResizeOptions, Resizer};
-use headwater_media::Codec;
 use headwater_media::codec::Resolution;
 use openh264::formats::YUVSource;
 
@@ -15,36 +14,6 @@ use super::TranscodeError;
 pub(super) struct RawFrame {
     size: Resolution,
     data: Bytes,
-}
-
-/// Video from this size on that states no matrix is BT.709, as players assume; smaller video BT.601.
-const HD_LINES: u32 = 720;
-
-/// How the raw frames decoded from a source stand for colours.
-#[derive(Clone, Copy)]
-pub(super) struct Colors {
-    pub(super) full_range: bool,
-    /// Else BT.601.
-    pub(super) is_bt709: bool,
-}
-
-impl Colors {
-    /// Only H.264 keeps a full range: ffmpeg converts the other codecs.
-    pub(super) fn of(source: &Codec) -> Self {
-        let stated =
-            if let Codec::H264(config) = source { config.colors() } else { Default::default() };
-        let is_bt709 = match stated.matrix {
-            Some(1) => true,
-            Some(5 | 6) => false,
-            _ => source.resolution().is_some_and(|size| size.width.min(size.height) >= HD_LINES),
-        };
-        Self { full_range: stated.full_range, is_bt709 }
-    }
-
-    /// ffmpeg's name of the range.
-    pub(super) fn range_name(self) -> &'static str {
-        if self.full_range { "pc" } else { "tv" }
-    }
 }
 
 /// The width and height of each plane.
@@ -71,8 +40,20 @@ impl RawFrame {
     pub(super) fn copy_of(source: &impl YUVSource) -> Option<Self> {
         let ((width, height), strides) = (source.dimensions(), source.strides());
         let size = Resolution { width: width as u32 & !1, height: height as u32 & !1 };
-        let mut data = Vec::with_capacity(Self::bytes(size));
         let planes = [(source.y(), strides.0), (source.u(), strides.1), (source.v(), strides.2)];
+        Self::from_planes(size, planes)
+    }
+
+    /// Copies the VP8 decoder's output, without the last row and column of odd sides.
+    pub(super) fn from_vp8(frame: &oxideav_vp8::Vp8DecodedFrame) -> Option<Self> {
+        let size = Resolution { width: frame.width & !1, height: frame.height & !1 };
+        let (luma, chroma) = (frame.width as usize, frame.width.div_ceil(2) as usize);
+        Self::from_planes(size, [(&frame.y, luma), (&frame.u, chroma), (&frame.v, chroma)])
+    }
+
+    /// Each plane comes with its stride.
+    fn from_planes(size: Resolution, planes: [(&[u8], usize); 3]) -> Option<Self> {
+        let mut data = Vec::with_capacity(Self::bytes(size));
         for ((plane, stride), (width, height)) in planes.into_iter().zip(plane_sizes(size)) {
             for row in plane.chunks(stride.max(1)).take(height as usize) {
                 data.extend_from_slice(row.get(..width as usize)?);

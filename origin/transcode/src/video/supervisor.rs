@@ -10,8 +10,8 @@ use headwater_live::layers::pixels;
 use headwater_live::streams::{TRANSCODED_TRACKS, TranscodedTracks, TranscodedWriter};
 use headwater_media::rendition::RENDITIONS_MAX;
 use headwater_media::{
-    Broadcast, ConfigVersion, GroupSeq, MediaKind, PlannedRendition, RenditionProblem, Track,
-    TrackConfig, TrackName,
+    Broadcast, Codec, ConfigVersion, GroupSeq, MediaKind, PlannedRendition, RenditionProblem,
+    Track, TrackConfig, TrackName,
 };
 use tokio::sync::{OwnedSemaphorePermit, mpsc, watch};
 use tokio::task::JoinSet;
@@ -177,6 +177,10 @@ impl Supervisor {
         let mut all: Vec<_> = self.running.values().map(|running| running.rung).collect();
         if !rungs.is_empty() && !has_simulcast(&self.broadcast) {
             all.extend(rungs.iter());
+        } else if matches!(source.codec, Codec::Vp8(_)) {
+            // No layer of it can be recorded or pushed as it is.
+            let stand_in = Ladder::default().rungs_for(&source.codec, options.repair);
+            all.extend(stand_in.into_iter().filter(|rung| !is_layer(&self.broadcast, *rung)));
         }
         all.sort_by_key(|rung| std::cmp::Reverse(rung.lines()));
         all.dedup_by_key(|rung| rung.lines());
@@ -291,6 +295,13 @@ fn has_simulcast(broadcast: &Broadcast) -> bool {
         let is_layer = name.source_name() == "video" && name.as_str() != "video";
         track.kind() == MediaKind::Video && is_layer && broadcast.rendition(name.as_str()).is_none()
     })
+}
+
+/// Whether a simulcast layer has the name that the rung's rendition would get.
+fn is_layer(broadcast: &Broadcast, rung: Rung) -> bool {
+    let name = format!("video-{}p", rung.lines());
+    broadcast.rendition(&name).is_none()
+        && broadcast.tracks().iter().any(|track| track.name().as_str() == name)
 }
 
 /// Where a rendition starts: at the newest keyframe that is `backlog` old, within the source's present

@@ -14,8 +14,9 @@ use openh264::formats::YUVSource as _;
 use parking_lot::Mutex;
 use tokio::sync::{OnceCell, Semaphore};
 
+use super::colors::Colors;
 use super::decoder::{Decoder, needs_ffmpeg};
-use super::raw_frame::{Colors, RawFrame};
+use super::raw_frame::RawFrame;
 use super::{TranscodeError, VideoOptions, ffmpeg, ladder, thread};
 
 /// The shorter side of a thumbnail, unless the video is smaller.
@@ -113,8 +114,9 @@ fn newest_keyframe(broadcast: &Broadcast) -> Option<Arc<Group>> {
 
 async fn jpeg(group: &Group, ffmpeg: Option<PathBuf>) -> Result<Bytes, TranscodeError> {
     let codec = &group.header().config.codec;
+    let frame = group.frame(0).ok_or(TranscodeError::NoDecoder)?;
     let decode = async |mut decoder: Decoder| {
-        decoder.send(group.frame(0).ok_or(TranscodeError::NoDecoder)?)?;
+        decoder.send(frame)?;
         decoder.finish()?;
         decoder.receive().await?.1.ok_or(TranscodeError::NeedsFfmpeg)
     };
@@ -123,12 +125,14 @@ async fn jpeg(group: &Group, ffmpeg: Option<PathBuf>) -> Result<Bytes, Transcode
         raw_frame = decode(Decoder::built_in(codec)?).await;
     }
     if let Some(program) = ffmpeg.filter(|_| raw_frame.is_err()) {
-        raw_frame = decode(Decoder::ffmpeg(codec, &program)?).await;
+        raw_frame = decode(Decoder::ffmpeg(codec, frame, &program)?).await;
     }
     let size = codec.display_size().and_then(|size| ladder::scaled(size, LINES));
     let size = size.ok_or_else(|| TranscodeError::Scale("its size is out of range".into()))?;
-    let pixels =
-        full_range_pixels(&raw_frame?.scaled(size, &mut Resizer::new())?, Colors::of(codec));
+    let pixels = full_range_pixels(
+        &raw_frame?.scaled(size, &mut Resizer::new())?,
+        Colors::of(codec, &frame.payload),
+    );
     let mut out = Vec::new();
     let encoder = jpeg_encoder::Encoder::new(&mut out, QUALITY);
     let encoded = encoder.encode(&pixels, size.width as u16, size.height as u16, ColorType::Ycbcr);
