@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use headwater_access::{Secret, StreamGlob};
 use headwater_media::StreamName;
+use headwater_tls::Fingerprint;
 
 use crate::remote_url::{RemoteProtocol, RemoteUrl};
 
@@ -27,13 +28,15 @@ section! {
     Pull ["pull"] {
         /// The stream's name.
         stream: Option<StreamName> = None;
-        /// A URL with rtsp://, srt://, rtmp:// or rtmps://; http:// or https:// for HLS; whep:// or
-        /// wheps:// for WHEP by HTTP or HTTPS.
+        /// A URL with rtsp://, rtsps://, srt://, rtmp:// or rtmps://; http:// or https:// for HLS;
+        /// whep:// or wheps:// for WHEP by HTTP or HTTPS.
         from: Option<RemoteUrl> = None;
         /// "always", or "watched": only while the stream has viewers.
         when: When = When::Always;
         /// The bearer token for WHEP.
         token: Option<Secret> = None;
+        /// The SHA-256 of the one certificate to trust, for a server whose own is self-signed.
+        fingerprint: Option<String> = None;
     }
 }
 
@@ -48,6 +51,8 @@ section! {
         to: Option<RemoteUrl> = None;
         /// The bearer token for WHIP.
         token: Option<Secret> = None;
+        /// The SHA-256 of the one certificate to trust, for a server whose own is self-signed.
+        fingerprint: Option<String> = None;
     }
 }
 
@@ -57,7 +62,9 @@ impl List for Pull {
         if earlier.iter().any(|other| other.stream == self.stream) {
             return Err(format!("{stream} has a source already"));
         }
-        match self.from.as_ref().ok_or("`from` is missing")?.protocol() {
+        let from = self.from.as_ref().ok_or("`from` is missing")?;
+        check_fingerprint(self.fingerprint.as_deref())?;
+        match from.protocol() {
             RemoteProtocol::Whip => {
                 Err("WHIP only sends: a source needs whep:// or wheps://".into())
             }
@@ -69,12 +76,22 @@ impl List for Pull {
 impl List for Push {
     fn validate(&self, _: &[Self], _: &mut Vec<String>) -> Result<(), String> {
         require_streams(&self.streams)?;
+        check_fingerprint(self.fingerprint.as_deref())?;
         match self.to.as_ref().ok_or("`to` is missing")?.protocol() {
             RemoteProtocol::Rtsp | RemoteProtocol::Whep => {
                 Err("a target takes SRT, RTMP, RTMPS or WHIP".into())
             }
             _ => Ok(()),
         }
+    }
+}
+
+fn check_fingerprint(text: Option<&str>) -> Result<(), String> {
+    match text.map(Fingerprint::parse) {
+        Some(None) => {
+            Err("`fingerprint` is a SHA-256: 64 hex digits, with or without colons".into())
+        }
+        _ => Ok(()),
     }
 }
 

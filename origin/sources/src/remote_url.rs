@@ -1,6 +1,8 @@
 //! The URL of a source or a target. Anything after its host may be a secret.
 
 use std::fmt;
+use std::net::IpAddr;
+use std::ops::Range;
 
 use headwater_access::request::percent_decoded;
 use headwater_media::StreamName;
@@ -27,17 +29,51 @@ pub(crate) enum RemoteProtocol {
 pub struct RemoteUrl {
     /// As it was written: SRT's stream ids and RTMP's keys are not escaped as a URL would be.
     text: String,
+    /// Without the login.
     url: Url,
+    /// Where the user and password, and their `@`, are in `text`.
+    login: Range<usize>,
     protocol: RemoteProtocol,
 }
 
+/// Where the login is in `rest`, which follows `://`. People paste passwords with `#`, `/`, `?` and `@`
+/// as they are, so it ends at the last `@` if a more likely host follows that than the standard's.
+fn login_length(rest: &str) -> usize {
+    let authority = |text: &str| text.find(['/', '?', '#']).unwrap_or(text.len());
+    let standard = rest[..authority(rest)].rfind('@').map_or(0, |at| at + 1);
+    let last = rest.rfind('@').map_or(0, |at| at + 1);
+    if last == standard || !rest[..authority(rest)].contains(':') || rest.starts_with('[') {
+        return standard;
+    }
+    let likelihood = |from: usize| {
+        let (host, path) = rest[from..].split_at(authority(&rest[from..]));
+        let (name, port) =
+            host.rsplit_once(':').filter(|_| !host.ends_with(']')).unwrap_or((host, "0"));
+        match name {
+            _ if port.parse::<u16>().is_err() || name.bytes().all(|byte| byte.is_ascii_digit()) => {
+                0
+            }
+            _ if name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok() => 4,
+            "localhost" => 3,
+            _ if from == last && name == host && !path.starts_with('/') => 1,
+            _ if name.contains('.') => 3,
+            _ => 1 + u8::from(from == last),
+        }
+    };
+    if likelihood(last) > likelihood(standard) { last } else { standard }
+}
+
 impl RemoteUrl {
-    fn parse(text: &str) -> Option<Self> {
-        let url = Url::parse(text).ok().filter(|url| url.has_host())?;
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let text = text.trim();
+        let (scheme, rest) = text.split_once("://")?;
+        let length = if scheme.eq_ignore_ascii_case("srt") { 0 } else { login_length(rest) };
+        let url =
+            Url::parse(&format!("{scheme}://{}", &rest[length..])).ok().filter(Url::has_host)?;
         let names_whep =
             url.path().split('/').any(|part| part == "whep") && !url.path().ends_with(".m3u8");
         let protocol = match url.scheme() {
-            "rtsp" => RemoteProtocol::Rtsp,
+            "rtsp" | "rtsps" => RemoteProtocol::Rtsp,
             "srt" => RemoteProtocol::Srt,
             "rtmp" | "rtmps" => RemoteProtocol::Rtmp,
             "http" | "https" if !names_whep => RemoteProtocol::Http,
@@ -45,7 +81,26 @@ impl RemoteUrl {
             "whip" | "whips" => RemoteProtocol::Whip,
             _ => return None,
         };
-        Some(Self { text: text.trim().to_owned(), url, protocol })
+        let start = text.len() - rest.len();
+        Some(Self { text: text.to_owned(), url, login: start..start + length, protocol })
+    }
+
+    /// The user and the password, as they were written.
+    pub(crate) fn written_login(&self) -> Option<(&str, &str)> {
+        let login = self.text[self.login.clone()].strip_suffix('@')?;
+        Some(login.split_once(':').unwrap_or((login, "")))
+    }
+
+    /// The same, percent-decoded.
+    pub(crate) fn login(&self) -> Option<(String, String)> {
+        let (user, password) = self.written_login()?;
+        Some((percent_decoded(user).into_owned(), percent_decoded(password).into_owned()))
+    }
+
+    /// What follows the host and the port, as it was written.
+    pub(crate) fn after_host(&self) -> &str {
+        let rest = &self.text[self.login.end..];
+        &rest[rest.find(['/', '?']).unwrap_or(rest.len())..]
     }
 
     pub(crate) fn protocol(&self) -> RemoteProtocol {
@@ -65,22 +120,18 @@ impl RemoteUrl {
         Self::parse(&self.text.replace("{stream}", stream.as_str())).unwrap_or_else(|| self.clone())
     }
 
-    /// `message` without the URL's secrets.
+    /// Another server's `message` without the URL's secrets.
     pub(crate) fn redact(&self, message: &str) -> String {
-        let after_host = self
-            .text
-            .splitn(2, "://")
-            .last()
-            .and_then(|rest| rest.split_once(['/', '?']))
-            .map_or("", |(_, path)| path);
+        let after_host = self.after_host();
         let (path, query) = after_host.split_once('?').unwrap_or((after_host, ""));
         let values = path
             .split('/')
             .chain(query.split(['&', ',']))
             .flat_map(|part| part.split(['&', ',', ':']))
             .filter_map(|pair| pair.rsplit('=').next());
-        let secrets =
-            values.filter(|value| value.len() >= SECRET_CHARS_MIN).chain(self.url.password());
+        let password = self.written_login().map(|(_, password)| password);
+        let secrets = values.filter(|value| value.len() >= SECRET_CHARS_MIN);
+        let secrets = secrets.chain(password.filter(|password| !password.is_empty()));
         let message = message.replace(&self.text, &self.to_string());
         secrets.fold(message, |message, secret| {
             message.replace(secret, "…").replace(&*percent_decoded(secret), "…")
@@ -104,7 +155,7 @@ impl fmt::Debug for RemoteUrl {
 impl Value for RemoteUrl {
     const SECRET: bool = true;
     fn allowed() -> String {
-        "a URL with rtsp, srt, rtmp(s), http(s), whep(s) or whip(s); in a password, write # / ? as %23 %2F %3F".into()
+        "a URL with rtsp(s), srt, rtmp(s), http(s), whep(s) or whip(s); in a password, write # / ? as %23 %2F %3F".into()
     }
     fn read(input: Input<'_>) -> Option<Self> {
         Self::parse(input.text()?)
@@ -117,6 +168,47 @@ impl Value for RemoteUrl {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_password_may_be_pasted_as_it_is() {
+        let passwords = [
+            "47113#Lamp",
+            "25804/Lamp",
+            "31946?Lamp",
+            "Tin@Lamp/58",
+            "a@b.c/d",
+            "100%sure",
+            "a b:c",
+        ];
+        for password in passwords {
+            for host in ["10.0.0.9", "10.0.0.9:554", "[fd00::9]:554"] {
+                let url =
+                    RemoteUrl::parse(&format!("rtsp://admin:{password}@{host}/main")).unwrap();
+                assert_eq!(url.login(), Some(("admin".into(), password.into())));
+                assert_eq!(
+                    (url.to_string(), url.after_host()),
+                    (format!("rtsp://{host}"), "/main")
+                );
+            }
+        }
+        for host in ["camera", "camera.local:554"] {
+            let url = RemoteUrl::parse(&format!("rtsp://admin:25804/Lamp@{host}/main")).unwrap();
+            assert_eq!(url.to_string(), format!("rtsp://{host}"));
+        }
+    }
+
+    #[test]
+    fn an_at_sign_after_the_host_is_no_login() {
+        for (text, shown) in [
+            ("https://cdn.example:8443/i/show_1@12345/master.m3u8", "https://cdn.example:8443"),
+            ("rtsp://camera:554/main?user=ann@example.org", "rtsp://camera:554"),
+            ("rtsp://ann:word@10.0.0.9/main@2", "rtsp://10.0.0.9"),
+            ("rtmp://host/live/ann@10.0.0.9", "rtmp://host"),
+            ("srt://host:9000?streamid=ann@10.0.0.9", "srt://host:9000"),
+        ] {
+            assert_eq!(RemoteUrl::parse(text).unwrap().to_string(), shown);
+        }
+    }
 
     #[test]
     fn messages_lose_passwords_keys_and_tokens() {

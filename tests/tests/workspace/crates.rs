@@ -7,7 +7,7 @@ use crate::read_toml;
 
 /// The folders of the crates, from the bottom up. A crate depends only on those in earlier layers.
 const LAYERS: &[&[&str]] = &[
-    &["media", "origin/tls"],
+    &["media", "origin/tls", "cluster/histogram"],
     &["sfu", "relay", "cluster", "origin/access"],
     &["origin/live"],
     &["origin/srt", "origin/rtmp", "origin/whip", "origin/hls", "origin/transcode"],

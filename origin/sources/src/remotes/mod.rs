@@ -1,35 +1,45 @@
 //! `[[pull]]` and `[[push]]`: keeps a task running for each, and retries those that fail.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
-use crate::config::{Pull, Push};
-use async_trait::async_trait;
-use headwater_config::Tree;
-use headwater_config::When;
-use headwater_config::matches_any;
-use headwater_context::Capability;
-use headwater_context::Context;
-use headwater_context::stream_rules::{Rule, Rules};
-use headwater_http::Problem;
-use headwater_http::api::{Api, Call, Json};
-use http::Method;
-mod ffmpeg;
+mod connection;
+mod dial;
+mod dormancy;
+mod feed;
+mod frames;
 mod pull;
+mod rtmp;
 mod rtsp;
+mod srt;
+#[cfg(test)]
+mod tests;
+mod web;
 mod webrtc;
 
 use std::collections::HashMap;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use headwater_access::Secret;
+use anyhow::anyhow;
+use async_trait::async_trait;
+use futures_util::FutureExt as _;
 use headwater_cluster::command::Role;
+use headwater_config::{Tree, When, matches_any};
+use headwater_context::stream_rules::{Rule, Rules};
+use headwater_context::{Capability, Context};
+use headwater_http::Problem;
+use headwater_http::api::{Api, Call, Json};
 use headwater_media::StreamName;
+use headwater_tls::Fingerprint;
+use http::Method;
 use parking_lot::Mutex;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::remote_url::{RemoteProtocol, RemoteUrl};
+use self::connection::{Connection, Denied, Direction, Remote, SourceView, State};
+use crate::config::{Pull, Push};
+use crate::remote_url::RemoteProtocol;
 
 /// Starts the calls between nodes that say that a stream has viewers.
 const CALL_PREFIX: u8 = b'S';
@@ -37,52 +47,9 @@ const CALL_PREFIX: u8 = b'S';
 /// For connecting, and for a connection on which nothing moves.
 const TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_FIRST: Duration = Duration::from_millis(500);
-const RETRY_MAX: Duration = Duration::from_secs(30);
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Direction {
-    Pull(When),
-    Push,
-}
-
-/// A source or a target of one stream.
-#[derive(Clone, PartialEq)]
-struct Remote {
-    stream: StreamName,
-    direction: Direction,
-    url: RemoteUrl,
-    token: Option<Secret>,
-}
-
-/// A remote and how it is doing.
-struct Connection {
-    remote: Remote,
-    /// The state, and the cause of the last failure until it connects again.
-    status: Mutex<(&'static str, Option<String>)>,
-}
-
-impl Connection {
-    fn direction(&self) -> &'static str {
-        if self.remote.direction == Direction::Push { "push" } else { "pull" }
-    }
-
-    fn connected(&self) {
-        if std::mem::replace(&mut *self.status.lock(), ("connected", None)).0 != "connected" {
-            tracing::info!(stream = %self.remote.stream, url = %self.remote.url, direction = self.direction(), "connected");
-        }
-    }
-
-    fn failed(&self, error: &anyhow::Error) {
-        let (problem, direction) =
-            (self.remote.url.redact(&format!("{error:#}")), self.direction());
-        metrics::counter!("headwater_source_failures_total", "direction" => direction).increment(1);
-        if std::mem::replace(&mut *self.status.lock(), ("failed", Some(problem.clone()))).1.as_ref()
-            != Some(&problem)
-        {
-            tracing::warn!(stream = %self.remote.stream, url = %self.remote.url, direction, problem, "a connection has failed and is retried");
-        }
-    }
-}
+const RETRY_MAX: Duration = Duration::from_secs(5);
+/// See [`Denied`].
+const RETRY_DENIED_MAX: Duration = Duration::from_secs(30);
 
 /// What every node must know of a `[[pull]]`.
 #[derive(PartialEq, Serialize, Deserialize)]
@@ -103,21 +70,6 @@ impl Rule for PullRule {
         };
         config.list().iter().filter_map(rule).collect()
     }
-}
-
-/// A source or a target.
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "Source")]
-struct SourceView {
-    stream: String,
-    #[schemars(extend("enum" = ["pull", "push"]))]
-    direction: &'static str,
-    /// Without credentials, path and query.
-    url: String,
-    #[schemars(extend("enum" = ["idle", "connecting", "connected", "failed"]))]
-    state: &'static str,
-    /// The cause of the last failure, until it connects again.
-    problem: Option<String>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -155,7 +107,16 @@ impl Capability for Sources {
     }
 
     fn warnings(&self, stream: &StreamName) -> Vec<String> {
-        self.rules.entries().warnings(stream)
+        let mut warnings = self.rules.entries().warnings(stream);
+        for connection in
+            self.connections.lock().iter().filter(|known| known.remote.stream == *stream)
+        {
+            let Remote { direction, url, .. } = &connection.remote;
+            let role = if *direction == Direction::Push { "target" } else { "source" };
+            warnings
+                .extend(connection.notes().iter().map(|note| format!("the {role} {url}: {note}")));
+        }
+        warnings
     }
 }
 
@@ -179,8 +140,7 @@ impl Sources {
             tasks.retain(|(known, _)| wanted.contains(&known.remote));
             for remote in wanted {
                 if !tasks.iter().any(|(known, _)| known.remote == remote) {
-                    let connection =
-                        Arc::new(Connection { remote, status: Mutex::new(("idle", None)) });
+                    let connection = Arc::new(Connection::new(remote));
                     let task =
                         tokio::spawn(Arc::clone(self).keep_connected(Arc::clone(&connection)));
                     tasks.push((connection, AbortOnDropHandle::new(task)));
@@ -203,6 +163,7 @@ impl Sources {
                 direction: Direction::Pull(rule.when),
                 url: rule.from.clone()?,
                 token: rule.token.clone(),
+                fingerprint: rule.fingerprint.as_deref().and_then(Fingerprint::parse),
             })
         });
         let pushes = config.list::<Push>().iter().flat_map(|rule| {
@@ -218,6 +179,7 @@ impl Sources {
                         stream,
                         direction: Direction::Push,
                         token: rule.token.clone(),
+                        fingerprint: rule.fingerprint.as_deref().and_then(Fingerprint::parse),
                     })
                 })
         });
@@ -228,16 +190,26 @@ impl Sources {
         let mut pause = RETRY_FIRST;
         loop {
             let started = Instant::now();
-            let result = match connection.remote.direction {
-                Direction::Pull(when) => self.pull(&connection, when).await,
-                Direction::Push => self.push(&connection).await,
+            let attempt = async {
+                match connection.remote.direction {
+                    Direction::Pull(when) => self.pull(&connection, when).await,
+                    Direction::Push => self.push(&connection).await,
+                }
             };
-            let has_worked =
-                connection.status.lock().0 == "connected" && started.elapsed() > TIMEOUT;
-            pause = if has_worked { RETRY_FIRST } else { (pause * 2).min(RETRY_MAX) };
+            let result = AssertUnwindSafe(attempt).catch_unwind().await;
+            let result = result
+                .unwrap_or_else(|_| Err(anyhow!("an internal error, which the log describes")));
+            let has_worked = connection.state() == State::Connected && started.elapsed() > TIMEOUT;
             match result {
-                Ok(()) => (*connection.status.lock(), pause) = (("idle", None), RETRY_FIRST),
-                Err(error) => connection.failed(&error),
+                Ok(()) => {
+                    connection.ended();
+                    pause = RETRY_FIRST;
+                }
+                Err(error) => {
+                    let longest = if error.is::<Denied>() { RETRY_DENIED_MAX } else { RETRY_MAX };
+                    pause = if has_worked { RETRY_FIRST } else { (pause * 2).min(longest) };
+                    connection.failed(dial::in_words(&error));
+                }
             }
             tokio::time::sleep(pause).await;
         }
@@ -253,26 +225,17 @@ impl Sources {
         {
             return Ok(());
         }
-        connection.status.lock().0 = "connecting";
+        connection.set_state(State::Connecting);
         match connection.remote.url.protocol() {
-            RemoteProtocol::Srt | RemoteProtocol::Rtmp => {
-                ffmpeg::push(self, connection, broadcast).await
-            }
-            _ => Box::pin(webrtc::push(self, connection, &broadcast)).await,
+            RemoteProtocol::Srt => Box::pin(srt::push(self, connection, broadcast)).await,
+            RemoteProtocol::Rtmp => Box::pin(rtmp::push(self, connection, broadcast)).await,
+            _ => Box::pin(webrtc::push(self, connection, broadcast)).await,
         }
     }
 
     async fn list(self: Arc<Self>, _: Call) -> Result<Json<SourceList>, Problem> {
         let describe = |connection: &Arc<Connection>| {
-            let (Remote { stream, url, .. }, (state, problem)) =
-                (&connection.remote, connection.status.lock().clone());
-            SourceView {
-                stream: stream.to_string(),
-                direction: connection.direction(),
-                url: url.to_string(),
-                state,
-                problem,
-            }
+            connection.describe(|| self.missing_tracks(&connection.remote.stream))
         };
         Ok(Json(SourceList { sources: self.connections.lock().iter().map(describe).collect() }))
     }

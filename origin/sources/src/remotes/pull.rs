@@ -12,13 +12,16 @@ use futures_util::future::join_all;
 use headwater_cluster::command::{NodeState, Role as NodeRole};
 use headwater_cluster::id::NodeId;
 use headwater_live::ingest::{Publisher, PushError};
+use headwater_live::layers;
 use headwater_live::sessions::{Role, SessionHandle, SessionInfo};
 use headwater_live::streams::PublishError;
-use headwater_media::StreamName;
+use headwater_media::{StreamName, Track};
 use tokio::sync::mpsc;
 
-use super::{CALL_PREFIX, Connection, PullRule, Sources, ffmpeg, rtsp, webrtc};
-use crate::redundancy::on_air;
+use super::{
+    CALL_PREFIX, Connection, PullRule, Sources, State, dormancy, rtmp, rtsp, srt, web, webrtc,
+};
+use crate::redundancy::{on_air, published_tracks};
 use crate::remote_url::RemoteProtocol;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -27,6 +30,8 @@ const TURN: Duration = Duration::from_secs(5);
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a source stays connected after its last viewer.
 const LINGER: Duration = Duration::from_secs(10);
+/// A track whose newest frame is this old has stopped.
+const STOPPED_MICROS: i64 = 5_000_000;
 /// Streams whose first viewers wait to be reported.
 const DEMANDS_MAX: usize = 256;
 
@@ -45,18 +50,22 @@ impl Sources {
                 || on_air(&self.context.cluster.view().borrow(), stream).is_some()
             {
                 since = Instant::now();
-                connection.status.lock().0 = "idle";
+                connection.set_state(State::Idle);
             } else if self.rank(stream).is_some_and(|rank| since.elapsed() >= TURN * rank) {
                 break;
             }
             tokio::time::sleep(CHECK_INTERVAL).await;
         }
-        connection.status.lock().0 = "connecting";
+        connection.set_state(State::Connecting);
         let pull = async {
             match connection.remote.url.protocol() {
                 RemoteProtocol::Rtsp => Box::pin(rtsp::pull(self, connection)).await,
                 RemoteProtocol::Whep => Box::pin(webrtc::pull(self, connection)).await,
-                _ => ffmpeg::pull(self, connection).await,
+                RemoteProtocol::Srt => Box::pin(srt::pull(self, connection)).await,
+                RemoteProtocol::Rtmp => Box::pin(rtmp::pull(self, connection)).await,
+                RemoteProtocol::Http | RemoteProtocol::Whip => {
+                    Box::pin(web::pull(self, connection)).await
+                }
             }
         };
         let unwatched = async {
@@ -66,7 +75,8 @@ impl Sources {
         };
         let result = tokio::select! {
             result = pull => result,
-            () = unwatched => Ok(()),
+            () = unwatched, if when != When::Always => Ok(()),
+            () = dormancy::follow_use(self, connection), if when == When::Always => Ok(()),
         };
         let has_yielded = |error: &anyhow::Error| {
             error.downcast_ref::<PublishError>().is_some_and(PublishError::is_busy)
@@ -112,6 +122,29 @@ impl Sources {
         let publisher = self.context.streams.publish(stream, &session).await?;
         connection.connected();
         Ok((publisher, session))
+    }
+
+    /// Which of a pulled stream's tracks are not playing, and why.
+    pub(super) fn missing_tracks(&self, stream: &StreamName) -> Vec<String> {
+        let Some(snapshot) = self.context.streams.snapshot(stream) else { return Vec::new() };
+        let (tracks, now) = (published_tracks(&snapshot.broadcast), self.context.clock.now());
+        let describe = |track: &Track| match layers::newest(track) {
+            None => Some(format!("the {} has not started", track.name())),
+            Some(at) if now.micros_since(at) > STOPPED_MICROS => {
+                Some(format!("the {} has stopped", track.name()))
+            }
+            Some(_) => None,
+        };
+        let mut missing: Vec<_> = tracks.iter().filter_map(describe).collect();
+        if tracks.is_empty() {
+            missing.push("no track has started".into());
+        }
+        // They have the cause, and also say what is left out.
+        match missing.is_empty() {
+            true => missing.extend(snapshot.broadcast.left_out().map(|why| why.to_string())),
+            false => missing.extend(snapshot.warnings),
+        }
+        missing
     }
 
     /// Takes a report that a stream has viewers.

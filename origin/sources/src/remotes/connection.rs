@@ -1,0 +1,167 @@
+//! A source or a target, and what the operator is told about it.
+
+use std::collections::BTreeMap;
+
+use headwater_access::Secret;
+use headwater_config::When;
+use headwater_media::StreamName;
+use headwater_tls::Fingerprint;
+use parking_lot::Mutex;
+use schemars::JsonSchema;
+use serde::Serialize;
+use tokio::time::Instant;
+
+use crate::remote_url::RemoteUrl;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Direction {
+    Pull(When),
+    Push,
+}
+
+/// A source or a target of one stream.
+#[derive(Clone, PartialEq)]
+pub(super) struct Remote {
+    pub(super) stream: StreamName,
+    pub(super) direction: Direction,
+    pub(super) url: RemoteUrl,
+    pub(super) token: Option<Secret>,
+    pub(super) fingerprint: Option<Fingerprint>,
+}
+
+/// The other side refuses the credentials. That is retried rarely, since cameras lock accounts.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct Denied(pub(super) String);
+
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum State {
+    #[default]
+    Idle,
+    Connecting,
+    Connected,
+    Failed,
+}
+
+#[derive(Default)]
+struct Status {
+    state: State,
+    /// The cause of the last failure, until it connects again.
+    failure: Option<String>,
+    /// What a working connection lacks, by subject.
+    notes: BTreeMap<String, String>,
+}
+
+/// A source or a target.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Source")]
+pub(super) struct SourceView {
+    stream: String,
+    #[schemars(extend("enum" = ["pull", "push"]))]
+    direction: &'static str,
+    /// Without credentials, path and query.
+    url: String,
+    #[schemars(extend("enum" = ["idle", "connecting", "connected", "failed"]))]
+    state: &'static str,
+    /// The cause of the last failure, until it connects again. While it is connected, which track is
+    /// missing and why.
+    problem: Option<String>,
+}
+
+/// A remote and how it is doing.
+pub(super) struct Connection {
+    pub(super) remote: Remote,
+    status: Mutex<Status>,
+    /// Names the last segment of a live HLS source that was played, so that a retry repeats none.
+    pub(super) last_segment: Mutex<Option<(u64, String)>>,
+    /// When somebody last used a source's stream.
+    pub(super) last_use: Mutex<Option<Instant>>,
+}
+
+impl Connection {
+    pub(super) fn new(remote: Remote) -> Self {
+        Self {
+            remote,
+            status: Mutex::default(),
+            last_segment: Mutex::default(),
+            last_use: Mutex::default(),
+        }
+    }
+
+    fn direction(&self) -> &'static str {
+        if self.remote.direction == Direction::Push { "push" } else { "pull" }
+    }
+
+    pub(super) fn state(&self) -> State {
+        self.status.lock().state
+    }
+
+    /// Keeps the cause of the last failure.
+    pub(super) fn set_state(&self, state: State) {
+        let mut status = self.status.lock();
+        status.state = state;
+        status.notes.clear();
+    }
+
+    pub(super) fn connected(&self) {
+        let mut status = self.status.lock();
+        status.failure = None;
+        if std::mem::replace(&mut status.state, State::Connected) != State::Connected {
+            tracing::info!(stream = %self.remote.stream, url = %self.remote.url, direction = self.direction(), "connected");
+        }
+    }
+
+    /// It has ended without a fault.
+    pub(super) fn ended(&self) {
+        *self.status.lock() = Status::default();
+    }
+
+    pub(super) fn failed(&self, problem: String) {
+        let direction = self.direction();
+        metrics::counter!("headwater_source_failures_total", "direction" => direction).increment(1);
+        self.set_state(State::Failed);
+        if self.status.lock().failure.replace(problem.clone()).as_ref() != Some(&problem) {
+            tracing::warn!(stream = %self.remote.stream, url = %self.remote.url, direction, problem, "a connection has failed and is retried");
+        }
+    }
+
+    /// Says what is wrong with `subject`, or with `None` that nothing is any more.
+    pub(super) fn note(&self, subject: &str, text: Option<String>) {
+        let notes = &mut self.status.lock().notes;
+        match text {
+            Some(text) => drop(notes.insert(subject.into(), text)),
+            None => drop(notes.remove(subject)),
+        }
+    }
+
+    pub(super) fn notes(&self) -> Vec<String> {
+        self.status.lock().notes.values().cloned().collect()
+    }
+
+    /// `missing` tells which of a pulled stream's tracks are not playing.
+    pub(super) fn describe(&self, missing: impl FnOnce() -> Vec<String>) -> SourceView {
+        let (state, failure) = {
+            let status = self.status.lock();
+            (status.state, status.failure.clone())
+        };
+        let mut problems: Vec<_> = failure.into_iter().collect();
+        if state == State::Connected {
+            problems.extend(self.notes());
+            if self.remote.direction != Direction::Push {
+                problems.extend(missing());
+            }
+        }
+        SourceView {
+            stream: self.remote.stream.to_string(),
+            direction: self.direction(),
+            url: self.remote.url.to_string(),
+            state: match state {
+                State::Idle => "idle",
+                State::Connecting => "connecting",
+                State::Connected => "connected",
+                State::Failed => "failed",
+            },
+            problem: (!problems.is_empty()).then(|| problems.join("; ")),
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! Pulls and pushes by SRT.
+#![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, anyhow, bail, ensure};
+use bytes::BytesMut;
+use headwater_media::ts::{MuxError, Muxer};
+use headwater_media::{Broadcast, Codec};
+use headwater_srt::ts::TsIngest;
+use headwater_srt::{Remote, RemoteError, RemoteSettings};
+use headwater_transcode::audio::aac_recoder;
+
+use super::feed::{Feed, Fit, Needs};
+use super::frames::Frames;
+use super::{Connection, Denied, Sources, TIMEOUT, dial};
+
+/// Time for a target to read the last packets after they are due.
+const DELIVERY_MARGIN: Duration = Duration::from_millis(250);
+
+fn failure(error: RemoteError) -> anyhow::Error {
+    match error {
+        RemoteError::Socket(error) => error.into(),
+        denied if denied.is_denied() => Denied(denied.to_string()).into(),
+        other => other.into(),
+    }
+}
+
+async fn open(connection: &Connection) -> anyhow::Result<Remote> {
+    let url = &connection.remote.url;
+    let query = url.after_host().split_once('?').unwrap_or_default().1;
+    let settings = RemoteSettings::parse(query).map_err(|rule| anyhow!("in the URL, {rule}"))?;
+    let port = url.url().port().context("the URL needs a port, as in srt://HOST:9000")?;
+    Remote::open(dial::resolve(url.url(), port).await?[0], settings).await.map_err(failure)
+}
+
+pub(super) async fn pull(sources: &Sources, connection: &Connection) -> anyhow::Result<()> {
+    let (mut remote, clock) = (open(connection).await?, sources.context.clock);
+    let (latency, _) = remote.latencies().unwrap_or_default();
+    let (mut publishing, mut heard) = (None, Instant::now());
+    let (mut frames_seen, mut progressed) = (0, Instant::now());
+    loop {
+        let turn = remote.turn().await;
+        while let Some(payload) = remote.poll_data() {
+            let (ingest, frames) = match &mut publishing {
+                Some(publishing) => publishing,
+                None => {
+                    let (publisher, session) = sources.claim(connection).await?;
+                    progressed = Instant::now();
+                    let ingest = TsIngest::new(publisher).with_recoder(aac_recoder);
+                    publishing.insert((ingest, Frames::new(session)))
+                }
+            };
+            ingest.push(&payload, clock.now())?;
+            frames.count_bytes(payload.len());
+            frames.count_ts(ingest);
+            heard = Instant::now();
+            if std::mem::replace(&mut frames_seen, ingest.counts().frames) != frames_seen {
+                progressed = heard;
+            }
+            let has_tracks = || !ingest.publisher().broadcast().tracks().is_empty();
+            if progressed.elapsed() > TIMEOUT && !has_tracks() {
+                let left_out = ingest.publisher().broadcast().left_out();
+                bail!(
+                    left_out
+                        .map_or("the source sends something other than MPEG-TS".into(), |why| why
+                            .to_string())
+                );
+            }
+        }
+        if let (Err(_), Some((ingest, _))) = (&turn, &mut publishing) {
+            ingest.finish(clock.now())?;
+        }
+        turn.map_err(failure)?;
+        ensure!(heard.elapsed() < TIMEOUT + latency, "the source is connected but sends nothing");
+    }
+}
+
+pub(super) async fn push(
+    sources: &Sources,
+    connection: &Connection,
+    broadcast: Broadcast,
+) -> anyhow::Result<()> {
+    let mut remote = open(connection).await?;
+    let fit = |codec: &Codec| match codec {
+        Codec::H264(_) | Codec::H265(_) | Codec::Aac(_) | Codec::Opus(_) => Fit::Takes,
+        _ => Fit::Refuses,
+    };
+    let mut feed = Feed::new(&sources.context, connection, broadcast, Needs::new(fit));
+    let tracks = keeping_alive(&mut remote, feed.tracks()).await??;
+    let mut muxer = Muxer::new(tracks.iter().map(|config| &**config))?;
+    connection.connected();
+    let mut packets = BytesMut::new();
+    loop {
+        let next = tokio::select! {
+            biased;
+            next = feed.next(), if remote.has_room() => next,
+            turn = remote.turn() => {
+                turn.map_err(failure)?;
+                // A target has nothing to say.
+                while remote.poll_data().is_some() {}
+                continue;
+            }
+        };
+        let Some((frame, config)) = next else { break };
+        let track = tracks.iter().position(|track| track.codec.kind() == config.codec.kind());
+        match muxer.push(track.unwrap_or(0), &frame, &config, &mut packets) {
+            Ok(()) => remote.send(&packets.split().freeze()).map_err(failure)?,
+            Err(error @ (MuxError::NalUnits | MuxError::FrameSize(_))) => {
+                tracing::debug!(%error, "a frame cannot be pushed");
+            }
+            Err(error) => return Err(error.into()),
+        }
+    }
+    // On close, libsrt discards packets that are not due yet.
+    let (_, latency) = remote.latencies().unwrap_or_default();
+    keeping_alive(&mut remote, tokio::time::sleep(latency + DELIVERY_MARGIN)).await
+}
+
+async fn keeping_alive<T>(remote: &mut Remote, work: impl Future<Output = T>) -> anyhow::Result<T> {
+    let mut work = std::pin::pin!(work);
+    loop {
+        tokio::select! {
+            done = &mut work => return Ok(done),
+            turn = remote.turn() => turn.map_err(failure)?,
+        }
+        while remote.poll_data().is_some() {}
+    }
+}
