@@ -21,6 +21,7 @@ use tokio::sync::OnceCell;
 use self::cache::Cache;
 use crate::download::DownloadError;
 use crate::index::{self, CHUNK_MICROS, Chunk, Damage, Entries, RecordingId};
+use crate::sample_file;
 use crate::storage::{self, StorageError};
 use crate::timeline::{Selection, Timeline};
 
@@ -64,7 +65,7 @@ impl Archive {
         storage::open(location, options).map(Self::in_store)
     }
 
-    fn in_store(store: Arc<dyn ObjectStore>) -> Self {
+    pub(crate) fn in_store(store: Arc<dyn ObjectStore>) -> Self {
         Self {
             store,
             cache: Mutex::default(),
@@ -103,7 +104,7 @@ impl Archive {
         self.read(&index::path(stream, recording, file)).await
     }
 
-    async fn read(&self, path: &Path) -> Result<Bytes, StorageError> {
+    pub(crate) async fn read(&self, path: &Path) -> Result<Bytes, StorageError> {
         match self.store.get(path).await {
             Err(object_store::Error::NotFound { .. }) => Err(StorageError::NotFound),
             found => Ok(found?.bytes().await?),
@@ -169,6 +170,19 @@ impl Archive {
             Ok::<_, StorageError>((Instant::now(), Arc::new(files)))
         };
         Ok(Arc::clone(&listing.get_or_try_init(list).await?.1))
+    }
+
+    /// A recording's files of sample tables, with the dates in their names.
+    pub(crate) async fn sample_files(
+        &self,
+        stream: &StreamName,
+        recording: RecordingId,
+    ) -> Result<Vec<(i64, Path)>, StorageError> {
+        let folder = index::path(stream, recording, sample_file::FOLDER);
+        let files: Vec<_> =
+            self.store.list(Some(&folder)).map_ok(|file| file.location).try_collect().await?;
+        let dated = |path: Path| Some((index::file_date(&path, sample_file::EXTENSION)?, path));
+        Ok(files.into_iter().filter_map(dated).collect())
     }
 
     /// What an index file lists. With `is_cached`, it is kept for later requests.
@@ -304,7 +318,10 @@ impl Archive {
                     let segments = entries.iter().map(|it| {
                         index::path(stream, recording, &it.format.segment_file(&it.segment))
                     });
-                    self.delete(segments.collect()).await?;
+                    let name =
+                        file.location.filename().unwrap_or_default().trim_end_matches(".json");
+                    let tables = index::path(stream, recording, &sample_file::path(name));
+                    self.delete(segments.chain([tables]).collect()).await?;
                     self.delete(vec![file.location.clone()]).await?;
                     (kept, deleted) = (kept - 1, deleted + 1);
                 }

@@ -1,22 +1,28 @@
-//! Streams a timeline as one MP4 file, without what lies between its recordings.
+//! A timeline as one MP4 file with its index at the front, without what lies between its recordings.
 
-use std::collections::VecDeque;
+mod layout;
+mod tables;
+#[cfg(test)]
+mod tests;
+
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
-use headwater_media::fmp4::{Movie, Samples};
-use headwater_media::{ClockRate, MediaTime, StreamName, WallTime};
+use futures_util::{Stream, StreamExt as _, stream};
+use headwater_media::fmp4::Samples;
+use headwater_media::{StreamName, WallTime};
 
+pub(crate) use self::layout::Layout;
+use self::layout::Source;
 use crate::archive::Archive;
-use crate::index::{Entry, TrackKind};
 use crate::storage::StorageError;
-use crate::timeline::{Slot, Timeline};
+use crate::timeline::Timeline;
 
-/// The sample tables of this much take about 60 MB.
-const HOURS_MAX: i64 = 12;
-/// Slots that are read ahead.
-const READ_AHEAD: usize = 4;
+/// Segments that are read ahead.
+const READ_AHEAD: usize = 8;
+/// Enough for the index of some days of video and audio.
+const INDEX_BYTES_MAX: u64 = 128 << 20;
 
 /// Why a selection has no MP4 file, or no playlist.
 #[derive(Debug, thiserror::Error)]
@@ -70,134 +76,34 @@ pub async fn mp4(
     name: StreamName,
     timeline: Timeline,
 ) -> Result<impl Stream<Item = Result<Bytes, StorageError>> + Send + 'static, DownloadError> {
-    check(&timeline).map_err(DownloadError::Unfit)?;
-    let mut writer = Writer {
-        movie: Movie::default(),
-        tracks: Vec::new(),
-        offset: 0,
-        end: 0,
-        last: None,
-        timeline,
-    };
-    for track in TrackKind::ALL {
-        let Some(first) = writer.timeline.entries(track).next().cloned() else { continue };
-        let init = archive.get(&name, first.recording, &first.format.init_file()).await?;
-        let rate = ClockRate::new(first.format.rate).ok_or_else(damaged)?;
-        writer.tracks.push((track, writer.movie.add_track(init, rate), rate));
-    }
-    let slots = stream::iter(writer.timeline.slots.clone())
-        .map(move |slot| read(Arc::clone(&archive), name.clone(), slot));
-    Ok(stream::try_unfold(Some((writer, slots.buffered(READ_AHEAD).boxed())), async |state| {
-        let Some((mut writer, mut slots)) = state else { return Ok(None) };
-        Ok(Some(match slots.try_next().await? {
-            Some((slot, samples)) => (writer.append(slot, samples), Some((writer, slots))),
-            None => (
-                writer
-                    .movie
-                    .finish(MediaTime::new(writer.end, ClockRate::MICROS))
-                    .ok_or_else(damaged)?,
-                None,
-            ),
-        }))
-    }))
+    let fits = |bytes| bytes <= INDEX_BYTES_MAX;
+    let layout = Layout::new(&archive, &name, &timeline, fits).await?;
+    let all = 0..layout.length();
+    Ok(read(archive, name, Arc::new(layout), all))
 }
 
-fn check(timeline: &Timeline) -> Result<(), String> {
-    if timeline.slots.iter().map(|slot| slot.leader.segment.duration).sum::<i64>()
-        > HOURS_MAX * 3_600_000_000
-    {
-        return Err(format!(
-            "a file has {HOURS_MAX} hours at most: ask for parts, with from and to"
-        ));
-    }
-    for track in TrackKind::ALL {
-        let Some(first) = timeline.entries(track).next().map(|it| &it.format) else { continue };
-        for Entry { format, segment, .. } in timeline.entries(track) {
-            // Keyframes carry their own parameter sets, so the video's size may change.
-            let is_alike = format.codecs.get(..4) == first.codecs.get(..4)
-                && (track == TrackKind::Video
-                    || (&format.codecs, format.shape) == (&first.codecs, first.shape));
-            if !format.keys.is_empty() {
-                return Err("an encrypted recording plays only by HLS".into());
-            } else if !is_alike {
-                let date = WallTime(segment.date).to_rfc3339_millis();
-                return Err(format!(
-                    "the {} format changes at {date}: ask for the parts before and after",
-                    track.as_str()
-                ));
-            }
-        }
-    }
-    Ok(())
-}
-
-/// The samples of a slot's leader, and then of its audio.
-async fn read(
+/// A range of a file's bytes.
+pub(crate) fn read(
     archive: Arc<Archive>,
     name: StreamName,
-    slot: Slot,
-) -> Result<(Slot, VecDeque<Samples>), StorageError> {
-    let mut all = VecDeque::new();
-    for entry in [Some(&slot.leader), slot.audio.as_ref()] {
-        let Some(entry) = entry else { continue };
-        let file = entry.format.segment_file(&entry.segment);
-        let bytes = archive.get(&name, entry.recording, &file).await?;
-        all.push_back(Samples::parse(&bytes).ok_or_else(damaged)?);
-    }
-    Ok((slot, all))
-}
-
-struct Writer {
-    timeline: Timeline,
-    movie: Movie,
-    /// With their index in the movie. The first leads.
-    tracks: Vec<(TrackKind, usize, ClockRate)>,
-    /// What the movie's time is ahead of the current segments', and its end so far, in microseconds.
-    offset: i64,
-    end: i64,
-    last: Option<Slot>,
-}
-
-impl Writer {
-    fn append(&mut self, slot: Slot, mut all: VecDeque<Samples>) -> Bytes {
-        let mut out = Vec::new();
-        for (track, index, rate) in self.tracks.clone() {
-            let Some((entry, mut samples)) =
-                slot.track(track).and_then(|entry| Some((entry, all.pop_front()?)))
-            else {
-                continue;
-            };
-            let (micros, ticks) = (
-                |ticks| MediaTime::new(ticks, rate).micros(),
-                |micros| MediaTime::new(micros, ClockRate::MICROS).to_rate(rate).ticks(),
-            );
-            let first = samples.shown().next().unwrap_or(0);
-            let after = first + samples.duration();
-            // The first frame that is shown from a date on, or else the segment's end.
-            let frame_at = |date: i64| {
-                let time = first
-                    + ticks(date.saturating_sub(entry.segment.date).clamp(0, i32::MAX.into()));
-                samples.shown().filter(|shown| *shown >= time).min().unwrap_or(after.max(time))
-            };
-            let end = if self.timeline.cut(entry).is_some() {
-                frame_at(self.timeline.dates.end)
-            } else {
-                after
-            };
-            if index == 0 {
-                match &self.last {
-                    None => self.offset = -micros(frame_at(self.timeline.dates.start)),
-                    Some(last) if !slot.follows(last) => self.offset = self.end - micros(first),
-                    Some(_) => {}
+    layout: Arc<Layout>,
+    range: Range<u64>,
+) -> impl Stream<Item = Result<Bytes, StorageError>> + Send + 'static {
+    let read_part = move |(source, within): (Source, Range<usize>)| {
+        let (archive, name) = (Arc::clone(&archive), name.clone());
+        async move {
+            let bytes: Bytes = match source {
+                Source::Head(bytes) => bytes,
+                Source::Repeated(payload) => {
+                    payload.repeat(within.end.div_ceil(payload.len())).into()
                 }
-                self.end = micros(end) + self.offset;
-            }
-            if end < after {
-                samples.truncate(end);
-            }
-            out.extend(self.movie.append(index, samples, ticks(self.offset)));
+                Source::Segment(recording, track, seq) => {
+                    let segment = archive.get(&name, recording, &track.segment_file(seq)).await?;
+                    Samples::parse(&segment).ok_or_else(damaged)?.payloads().concat().into()
+                }
+            };
+            (within.end <= bytes.len()).then(|| bytes.slice(within)).ok_or_else(damaged)
         }
-        self.last = Some(slot);
-        out.into()
-    }
+    };
+    stream::iter(layout.parts_of(range)).map(read_part).buffered(READ_AHEAD)
 }

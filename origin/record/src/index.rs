@@ -3,7 +3,9 @@
 //! ```text
 //! STREAM/-/RECORDING/video/init-7.mp4
 //! STREAM/-/RECORDING/video/12.m4s
+//! STREAM/-/RECORDING/audio-2/12.m4s
 //! STREAM/-/RECORDING/index/MILLISECONDS-WRITER.json
+//! STREAM/-/RECORDING/samples/MILLISECONDS-WRITER.bin
 //! ```
 //!
 //! An index file lists up to five minutes, from the date in its name on, and has one writer. It lists only
@@ -13,7 +15,7 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use headwater_media::{StreamName, WallTime};
+use headwater_media::{Language, StreamName, WallTime};
 use object_store::path::Path;
 use serde::{Deserialize, Serialize};
 use time::{Date, Month};
@@ -61,13 +63,13 @@ impl fmt::Display for RecordingId {
     }
 }
 
-/// The tracks that are recorded.
+/// The kinds of tracks that are recorded.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum TrackKind {
     /// The publisher's first video track.
     Video,
-    /// Its first audio track.
+    /// Its audio; where one track is meant, the first.
     Audio,
 }
 
@@ -82,10 +84,62 @@ impl TrackKind {
     }
 }
 
+/// A recorded track. It has the name of the published one, such as `audio` or `audio-2`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub(crate) struct Track {
+    is_audio: bool,
+    /// The number in its name, or 0.
+    number: u8,
+}
+
+impl Track {
+    pub(crate) const VIDEO: Self = Self { is_audio: false, number: 0 };
+    pub(crate) const AUDIO: Self = Self { is_audio: true, number: 0 };
+
+    /// Reverses `to_string`.
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        let track = match name.strip_prefix("audio-") {
+            Some(number) => Self { is_audio: true, number: number.parse().ok()? },
+            None => Self { is_audio: name == "audio", number: 0 },
+        };
+        (track.to_string() == name).then_some(track)
+    }
+
+    pub(crate) fn kind(self) -> TrackKind {
+        if self.is_audio { TrackKind::Audio } else { TrackKind::Video }
+    }
+
+    pub(crate) fn number(self) -> u8 {
+        self.number
+    }
+
+    pub(crate) fn segment_file(self, seq: u64) -> String {
+        format!("{self}/{seq}.m4s")
+    }
+}
+
+impl From<TrackKind> for Track {
+    fn from(kind: TrackKind) -> Self {
+        Self { is_audio: kind == TrackKind::Audio, number: 0 }
+    }
+}
+
+impl fmt::Display for Track {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.kind().as_str())?;
+        if self.number == 0 { Ok(()) } else { write!(f, "-{}", self.number) }
+    }
+}
+
 /// What consecutive segments of a track have in common.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Format {
     pub(crate) track: TrackKind,
+    /// See [`Track::number`].
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) number: u8,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) language: Option<String>,
     /// The `n` of `init-{n}.mp4`.
     pub(crate) init: u32,
     /// Ticks per second.
@@ -95,6 +149,10 @@ pub(crate) struct Format {
     pub(crate) shape: (u32, u32),
     /// The `EXT-X-KEY` lines of encrypted segments.
     pub(crate) keys: String,
+}
+
+fn is_zero(number: &u8) -> bool {
+    *number == 0
 }
 
 /// Times are in microseconds.
@@ -116,6 +174,11 @@ pub(crate) struct Segment {
 impl Segment {
     pub(crate) fn end_date(&self) -> i64 {
         self.date.saturating_add(self.duration)
+    }
+
+    /// The decode time after its last frame.
+    pub(crate) fn end(&self) -> i64 {
+        self.start.saturating_add(self.duration)
     }
 
     fn is_possible(&self) -> bool {
@@ -166,6 +229,8 @@ impl Chunk {
         match self.tracks.iter_mut().find(|(known, _)| known == format) {
             Some((_, segments)) if segments.contains(&segment) => {}
             Some((_, segments)) => segments.push(segment),
+            // A released node knows one audio track, and plays the last that a file lists.
+            None if format.number > 0 => self.tracks.insert(0, (format.clone(), vec![segment])),
             None => self.tracks.push((format.clone(), vec![segment])),
         }
     }
@@ -219,13 +284,42 @@ impl Deref for EntryRef {
 }
 
 impl Format {
+    pub(crate) fn id(&self) -> Track {
+        Track { number: self.number, ..self.track.into() }
+    }
+
+    /// The `LANGUAGE` of a playlist, which must be one whatever the index says.
+    pub(crate) fn language(&self) -> Option<Language> {
+        Language::parse(self.language.as_deref()?)
+    }
+
     /// Relative to the recording.
     pub(crate) fn init_file(&self) -> String {
-        format!("{}/init-{}.mp4", self.track.as_str(), self.init)
+        format!("{}/init-{}.mp4", self.id(), self.init)
     }
 
     pub(crate) fn segment_file(&self, segment: &Segment) -> String {
-        format!("{}/{}.m4s", self.track.as_str(), segment.seq)
+        self.id().segment_file(segment.seq)
+    }
+
+    /// One of `track` for tests.
+    #[cfg(test)]
+    pub(crate) fn example(track: impl Into<Track>) -> Self {
+        let (track, keys) = (track.into(), String::new());
+        let (codecs, rate, shape) = match track.kind() {
+            TrackKind::Video => ("avc1.42c00b".into(), 90_000, (16, 9)),
+            TrackKind::Audio => ("mp4a.40.2".into(), 48_000, (48_000, 2)),
+        };
+        Self {
+            track: track.kind(),
+            number: track.number,
+            language: None,
+            init: 0,
+            rate,
+            codecs,
+            shape,
+            keys,
+        }
     }
 }
 
@@ -242,8 +336,13 @@ pub(crate) fn is_chunk(path: &Path) -> bool {
 
 /// The date in an index file's name.
 pub(crate) fn chunk_date(path: &Path) -> Option<i64> {
+    file_date(path, ".json")
+}
+
+/// The date in the name of a file of `index/` or `samples/`.
+pub(crate) fn file_date(path: &Path, extension: &str) -> Option<i64> {
     path.filename()?
-        .strip_suffix(".json")?
+        .strip_suffix(extension)?
         .split_once('-')?
         .0
         .parse::<i64>()

@@ -7,12 +7,14 @@ mod capacity;
 mod config;
 mod disk;
 mod download;
+mod filler;
 mod index;
 mod metric_help;
 mod playlist;
 mod queue;
 mod recorder;
 mod recordings;
+mod sample_file;
 mod segment_file;
 #[doc(hidden)]
 mod service;
@@ -21,6 +23,9 @@ mod storage;
 mod timeline;
 mod upload;
 mod vod;
+
+/// What the operator is told of a panic.
+const INTERNAL_ERROR: &str = "an internal error, which the log describes";
 
 pub use archive::{Archive, Summary};
 pub use download::{DownloadError, mp4, shorten};

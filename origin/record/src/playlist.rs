@@ -1,11 +1,13 @@
 //! Renders a timeline as HLS playlists. Media URIs are relative to the stream's `-/` folder.
 
 use std::fmt::Write as _;
+use std::ops::Range;
 use std::sync::Arc;
 
 use headwater_media::WallTime;
 
-use crate::index::{Entry, Format, TrackKind};
+use crate::filler;
+use crate::index::{Entry, Format, Track, TrackKind};
 use crate::timeline::{Selection, Slot, Timeline};
 
 /// Missing numbers in a row that a DVR playlist lists as gaps. After more, it starts anew.
@@ -13,8 +15,9 @@ const GAPS_MAX: u64 = 1_000;
 
 /// The most that these parts of a media playlist take.
 const HEADER_BYTES: u64 = 512;
-const SEGMENT_BYTES: u64 = 130;
+const SEGMENT_BYTES: u64 = 134;
 const MAP_BYTES: u64 = 100;
+const FILLER_BYTES: u64 = 70;
 const GAP_BYTES: u64 = 48;
 const DISCONTINUITY_BYTES: u64 = 21;
 
@@ -31,32 +34,53 @@ impl Timeline {
     /// The multivariant playlist; `uri` gives each media playlist's. `None` without segments.
     #[must_use]
     pub fn multivariant(&self, uri: impl Fn(TrackKind) -> String) -> Option<String> {
-        let leader = &self.slots.last()?.leader.format;
-        let audio =
-            self.entries(TrackKind::Audio).last().filter(|_| leader.track == TrackKind::Video);
+        let mut tracks = self.tracks();
+        tracks.retain(|track| track.number() == 0);
+        self.multivariant_of(&tracks, |track| uri(track.kind()))
+    }
+
+    /// Like [`Self::multivariant`], for any of [`Self::tracks`].
+    pub(crate) fn multivariant_of(
+        &self,
+        tracks: &[Track],
+        uri: impl Fn(Track) -> String,
+    ) -> Option<String> {
+        let newest = |track: &Track| Some(&*self.entries(*track).next_back()?.format);
+        let formats: Vec<_> = tracks.iter().filter_map(newest).collect();
+        let leader = *formats.first()?;
         let bitrate = |it: &Entry| {
             it.segment.bytes * 8_000_000 / it.segment.duration.max(500_000).unsigned_abs()
         };
-        let peak: u64 = TrackKind::ALL
-            .into_iter()
-            .filter_map(|track| self.entries(track).map(bitrate).max())
-            .sum();
+        let peak = |kind| {
+            let of_kind = tracks.iter().filter(|track| track.kind() == kind);
+            of_kind.flat_map(|track| self.entries(*track)).map(bitrate).max().unwrap_or(0)
+        };
         let mut out = format!("#EXTM3U\n#EXT-X-VERSION:9\n{}", self.start_tag());
-        let mut attributes = format!("BANDWIDTH={peak},CODECS=\"{}", leader.codecs);
-        if let Some(audio) = audio {
+        let (mut codecs, mut group) = (vec![leader.codecs.as_str()], "");
+        for audio in formats.iter().filter(|it| it.track == TrackKind::Audio && formats.len() > 1) {
+            let (track, default) = (audio.id(), if group.is_empty() { "YES" } else { "NO" });
+            let language = audio.language().map(|language| format!(",LANGUAGE=\"{language}\""));
             let _ = writeln!(
                 out,
-                "#EXT-X-MEDIA:TYPE=AUDIO,GROUP-ID=\"audio\",NAME=\"audio\",DEFAULT=YES,AUTOSELECT=YES,URI=\"{}\"",
-                uri(TrackKind::Audio)
+                "#EXT-X-MEDIA:TYPE=AUDIO,GROUP-ID=\"audio\",NAME=\"{track}\"{},DEFAULT={default},AUTOSELECT=YES,URI=\"{}\"",
+                language.unwrap_or_default(),
+                uri(track)
             );
-            let _ = write!(attributes, ",{}\",AUDIO=\"audio", audio.format.codecs);
+            group = ",AUDIO=\"audio\"";
+            if !codecs.contains(&audio.codecs.as_str()) {
+                codecs.push(&audio.codecs);
+            }
         }
-        let size = if leader.track == TrackKind::Video {
-            format!(",RESOLUTION={}x{}", leader.shape.0, leader.shape.1)
-        } else {
-            String::new()
+        let (bandwidth, codecs) =
+            (peak(TrackKind::Video) + peak(TrackKind::Audio), codecs.join(","));
+        let size = match leader.track {
+            TrackKind::Video => format!(",RESOLUTION={}x{}", leader.shape.0, leader.shape.1),
+            TrackKind::Audio => String::new(),
         };
-        Some(format!("{out}#EXT-X-STREAM-INF:{attributes}\"{size}\n{}\n", uri(leader.track)))
+        let uri = uri(leader.id());
+        Some(format!(
+            "{out}#EXT-X-STREAM-INF:BANDWIDTH={bandwidth},CODECS=\"{codecs}\"{group}{size}\n{uri}\n"
+        ))
     }
 
     /// A clip starts within its first segment. A recording that still runs starts at its beginning.
@@ -99,17 +123,25 @@ impl Timeline {
                 std::mem::replace(&mut last, this) != this
             };
             let changes = self.entries(track).filter(is_new);
+            let may_be_filled =
+                |slot: &&Slot| self.entry(slot, track).is_none_or(|it| !it.segment.independent);
             changes.map(|entry| MAP_BYTES + entry.format.keys.len() as u64).sum::<u64>()
+                + self.slots.iter().filter(may_be_filled).count() as u64 * FILLER_BYTES
         };
         HEADER_BYTES
             + self.slots.len() as u64 * SEGMENT_BYTES
             + self.slots.windows(2).map(between).sum::<u64>()
-            + TrackKind::ALL.into_iter().map(formats).max().unwrap_or(0)
+            + self.tracks().into_iter().map(formats).max().unwrap_or(0)
     }
 
     /// A track's media playlist, which grows unless it `is_complete`. `None` if the track has no segments.
     #[must_use]
     pub fn playlist(&self, track: TrackKind, is_complete: bool) -> Option<String> {
+        self.playlist_of(track.into(), is_complete)
+    }
+
+    /// Like [`Self::playlist`], for any of [`Self::tracks`].
+    pub(crate) fn playlist_of(&self, track: Track, is_complete: bool) -> Option<String> {
         let is_dvr = matches!(self.selection, Selection::Dvr(..));
         let is_broken = |pair: &[Slot]| {
             let (last, next) = (&pair[0].leader.segment, &pair[1].leader.segment);
@@ -119,20 +151,16 @@ impl Timeline {
         };
         let slots = if is_complete { &self.slots } else { self.settled() };
         let slots = &slots[slots.windows(2).rposition(is_broken).map_or(0, |at| at + 1)..];
-        let (first, mut format) =
-            (&slots.first()?.leader.segment, &self.entries(track).next()?.format);
-        let target = slots
-            .iter()
-            .flat_map(|it| it.audio.iter().chain([&it.leader]))
-            .map(|it| it.segment.duration)
-            .max()?;
+        let (first, mut model) = (&slots.first()?.leader.segment, self.first_model(track)?);
+        let durations = slots.iter().flat_map(|slot| slot.entries().chain(self.entry(slot, track)));
+        let target = durations.map(|it| it.segment.duration).max()?;
         let target_seconds = seconds(target).round().max(1.0);
         let mut out = format!(
             "#EXTM3U\n#EXT-X-VERSION:9\n#EXT-X-TARGETDURATION:{target_seconds}\n{}",
             self.start_tag()
         );
         if is_dvr && !is_complete {
-            write_start_after_gap(&mut out, slots, target_seconds);
+            self.write_start_after_gap(&mut out, slots, target_seconds);
         }
         // Growing would take up to twice as much.
         out.reserve_exact(usize::try_from(self.playlist_bytes_max()).unwrap_or(0));
@@ -146,67 +174,112 @@ impl Timeline {
             // Retention may remove its start, and a late upload add to its middle.
             (false, false) => Ok(()),
         };
-        let mut named = None;
+        // Where the track's media has got to, and whether that is a filler's.
+        let (mut named, mut reached, mut is_filling) = (None, None, false);
         for (at, slot) in slots.iter().enumerate() {
-            match at.checked_sub(1).map(|at| &slots[at]) {
+            let before = at.checked_sub(1).map(|at| &slots[at]);
+            let follows = before.is_some_and(|before| slot.follows(before));
+            match before {
                 Some(before) if is_dvr => write_gaps(&mut out, before, slot, target),
-                Some(before) if !slot.follows(before) => out.push_str("#EXT-X-DISCONTINUITY\n"),
+                Some(_) if !follows => out.push_str("#EXT-X-DISCONTINUITY\n"),
                 _ => {}
             }
-            let entry = slot.track(track);
-            format = entry.map_or(format, |it| &it.format);
-            if entry.is_some() || at == 0 {
+            // What depends on earlier frames cannot be decoded after a still.
+            let entry = self.entry(slot, track).filter(|it| it.segment.independent || !is_filling);
+            model = entry.filter(|it| it.segment.independent).unwrap_or(model);
+            is_filling = entry.is_none() && filler::suits(&model.format);
+            if entry.is_some() || is_filling || at == 0 {
+                let Entry { recording, format, .. } = entry.unwrap_or(model);
                 write_format(
                     &mut out,
-                    format!("{}/{}", slot.leader.recording, format.init_file()),
+                    format!("{recording}/{}", format.init_file()),
                     format,
                     &mut named,
                 );
             }
-            self.write_segment(&mut out, entry, slot);
+            reached = match entry {
+                Some(entry) => Some(self.write_segment(&mut out, entry)),
+                None if is_filling => {
+                    let next = slots.get(at + 1).filter(|next| next.follows(slot));
+                    let next = next.and_then(|next| self.entry(next, track));
+                    let end = next.map_or(slot.leader.segment.end(), |next| next.segment.start);
+                    let start = reached.filter(|_| follows).unwrap_or(slot.leader.segment.start);
+                    Some(self.write_filler(&mut out, (model, slot), start.max(end - target)..end))
+                }
+                None => {
+                    write_date(&mut out, slot.leader.segment.date);
+                    write_gap(&mut out, slot.leader.segment.duration);
+                    None
+                }
+            };
         }
         out.push_str(if is_complete { "#EXT-X-ENDLIST\n" } else { "" });
         out.shrink_to_fit();
         Some(out)
     }
 
-    fn write_segment(&self, out: &mut String, entry: Option<&Entry>, slot: &Slot) {
-        let Entry { recording, format, segment } = entry.unwrap_or(&slot.leader);
-        let _ = writeln!(
-            out,
-            "#EXT-X-PROGRAM-DATE-TIME:{}",
-            WallTime(segment.date).to_rfc3339_micros()
-        );
-        let Some(entry) = entry else { return write_gap(out, segment.duration) };
+    /// The entry whose format and first frame a filler takes, before the track has had a segment.
+    fn first_model(&self, track: Track) -> Option<&Entry> {
+        self.entries(track).find(|it| it.segment.independent).or_else(|| self.entries(track).next())
+    }
+
+    /// Returns its end.
+    fn write_segment(&self, out: &mut String, entry: &Entry) -> i64 {
+        let Entry { recording, format, segment } = entry;
+        write_date(out, segment.date);
         let cut = self.cut(entry).filter(|_| format.keys.is_empty());
-        let query = cut
-            .map(|micros| format!("?ticks={}", micros * i64::from(format.rate) / 1_000_000))
-            .unwrap_or_default();
-        let _ = writeln!(
-            out,
-            "#EXTINF:{:.6},\n{recording}/{}{query}",
-            seconds(cut.unwrap_or(segment.duration)),
-            format.segment_file(segment)
-        );
+        let query =
+            cut.map(|micros| format!("?ticks={}", micros * i64::from(format.rate) / 1_000_000));
+        let (seconds, file) =
+            (seconds(cut.unwrap_or(segment.duration)), format.segment_file(segment));
+        let _ =
+            writeln!(out, "#EXTINF:{seconds:.6},\n{recording}/{file}{}", query.unwrap_or_default());
+        segment.end()
+    }
+
+    /// Fills the decode `times` of a slot, and returns their end. Its path is the same at every reload.
+    fn write_filler(
+        &self,
+        out: &mut String,
+        (model, slot): (&Entry, &Slot),
+        times: Range<i64>,
+    ) -> i64 {
+        let leader = &slot.leader.segment;
+        let date = leader.date + (times.start - leader.start);
+        let duration =
+            (times.end - times.start).min(self.dates.end.saturating_sub(date)).max(1_000);
+        let (file, query) =
+            (model.format.segment_file(leader), filler::query(model, times.start, duration));
+        write_date(out, date);
+        let _ =
+            writeln!(out, "#EXTINF:{:.6},\n{}/{file}?{query}", seconds(duration), model.recording);
+        times.end
+    }
+
+    /// Starts players after a gap that is near the end: hls.js never plays if it starts within one.
+    fn write_start_after_gap(&self, out: &mut String, slots: &[Slot], target_seconds: f64) {
+        let mut unfilled = self.tracks();
+        unfilled.retain(|track| {
+            self.first_model(*track).is_some_and(|model| !filler::suits(&model.format))
+        });
+        let has_gap = |pair: &[Slot]| {
+            pair[1].leader.segment.seq - pair[0].leader.segment.seq > 1
+                || unfilled.iter().any(|track| self.entry(&pair[0], *track).is_none())
+        };
+        let Some(before) = slots.windows(2).rposition(has_gap) else { return };
+        let after = slots[before + 1..].iter().map(|slot| &slot.leader.segment);
+        let mut playable = after.skip_while(|segment| !segment.independent).peekable();
+        let Some(first) = playable.peek() else { return };
+        let margin = START_MARGIN_MICROS.min(first.duration / 2);
+        let left = seconds(playable.map(|segment| segment.duration).sum::<i64>() - margin);
+        if left < HOLD_BACK_TARGETS * target_seconds {
+            let _ = writeln!(out, "#EXT-X-START:TIME-OFFSET=-{left:.6}");
+        }
     }
 }
 
-/// Starts players after a gap that is near the end: hls.js never plays if it starts within one.
-fn write_start_after_gap(out: &mut String, slots: &[Slot], target_seconds: f64) {
-    let has_audio = slots.iter().any(|slot| slot.audio.is_some());
-    let has_gap = |pair: &[Slot]| {
-        pair[1].leader.segment.seq - pair[0].leader.segment.seq > 1
-            || has_audio && pair[0].audio.is_none()
-    };
-    let Some(before) = slots.windows(2).rposition(has_gap) else { return };
-    let after = slots[before + 1..].iter().map(|slot| &slot.leader.segment);
-    let mut playable = after.skip_while(|segment| !segment.independent).peekable();
-    let Some(first) = playable.peek() else { return };
-    let margin = START_MARGIN_MICROS.min(first.duration / 2);
-    let left = seconds(playable.map(|segment| segment.duration).sum::<i64>() - margin);
-    if left < HOLD_BACK_TARGETS * target_seconds {
-        let _ = writeln!(out, "#EXT-X-START:TIME-OFFSET=-{left:.6}");
-    }
+fn write_date(out: &mut String, date: i64) {
+    let _ = writeln!(out, "#EXT-X-PROGRAM-DATE-TIME:{}", WallTime(date).to_rfc3339_micros());
 }
 
 /// Names the keys and the init section, where they differ from those `named` last.
@@ -245,79 +318,4 @@ fn write_gap(out: &mut String, micros: i64) {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use super::*;
-    use crate::index::{Entries, RecordingId, Segment};
-
-    const LEAD_MICROS: i64 = 80_000;
-
-    fn recording() -> RecordingId {
-        RecordingId::at(WallTime(0))
-    }
-
-    fn dvr() -> Selection {
-        Selection::Dvr(recording(), Duration::from_secs(3_600))
-    }
-
-    /// The segments with these numbers, of one second each.
-    fn timeline(selection: Selection, video: &[u64], audio: &[u64]) -> Timeline {
-        let entry = |track, seq: u64| {
-            let (codecs, keys, date) = (String::new(), String::new(), seq as i64 * 1_000_000);
-            let format = Format { track, init: 0, rate: 1, codecs, shape: (1, 1), keys };
-            let segment = Segment {
-                seq,
-                discontinuity: 0,
-                date,
-                start: date,
-                lead: if track == TrackKind::Video { LEAD_MICROS } else { 0 },
-                duration: 1_000_000,
-                bytes: 1,
-                independent: true,
-            };
-            Entry { recording: recording(), format: format.into(), segment }
-        };
-        let video = video.iter().map(|seq| entry(TrackKind::Video, *seq));
-        let audio = audio.iter().map(|seq| entry(TrackKind::Audio, *seq));
-        Timeline::new(&[Entries::new(video.chain(audio).collect())], selection, 0..i64::MAX)
-    }
-
-    /// The start that the media playlists name, which is the same in both.
-    fn start(timeline: &Timeline, is_complete: bool) -> Option<String> {
-        let [video, audio] = [TrackKind::Video, TrackKind::Audio].map(|track| {
-            let playlist = timeline.playlist(track, is_complete).unwrap();
-            let named = |line: &str| Some(line.strip_prefix("#EXT-X-START:TIME-OFFSET=")?.into());
-            playlist.lines().find_map(named)
-        });
-        assert_eq!(video, audio);
-        video
-    }
-
-    #[test]
-    fn a_recording_starts_where_its_first_frame_is_shown() {
-        let whole = timeline(Selection::Recording(recording()), &[0, 1], &[0, 1]);
-        assert_eq!(start(&whole, true).unwrap(), "0.082000");
-        assert_eq!(start(&whole, false).unwrap(), "0.082000");
-    }
-
-    #[test]
-    fn dvr_starts_after_a_gap_until_players_would_by_themselves() {
-        let start_of = |numbers: &[u64]| start(&timeline(dvr(), numbers, numbers), false);
-        assert_eq!(start_of(&[0, 1]), None);
-        assert_eq!(start_of(&[0, 1, 9]).unwrap(), "-0.800000");
-        assert_eq!(start_of(&[0, 2, 3, 9, 10, 11, 12]).unwrap(), "-3.800000");
-        assert_eq!(start_of(&[0, 1, 9, 10, 11, 12, 13]), None);
-    }
-
-    #[test]
-    fn dvr_starts_after_a_gap_in_its_audio() {
-        let late = timeline(dvr(), &[0, 1, 2, 3, 4], &[0, 1, 3, 4]);
-        assert_eq!(start(&late, false).unwrap(), "-1.800000");
-    }
-
-    #[test]
-    fn dvr_that_has_ended_starts_at_its_beginning() {
-        assert_eq!(start(&timeline(dvr(), &[0, 9], &[0, 9]), true), None);
-    }
-}
+mod tests;

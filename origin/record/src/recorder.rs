@@ -1,16 +1,22 @@
 //! Follows a stream's renditions, and spools each segment once it is complete.
+#![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
+pub(crate) mod picture;
+
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::select_all;
-use headwater_hls::packager::snapshot::{Segment as Packaged, SegmentState, Snapshot};
-use headwater_hls::packager::{Rope, StreamRenditions, Version};
+use headwater_hls::packager::snapshot::{Segment as Packaged, SegmentState};
+use headwater_hls::packager::{Rendition, Rope, StreamRenditions, Version};
 use headwater_media::fmp4::Samples;
 use headwater_media::{BroadcastState, GroupSeq, MediaTime, WallTime};
 use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until};
 
-use crate::index::{Format, Segment, TrackKind};
+use self::picture::Picture;
+use crate::index::{Format, Segment, Track};
 use crate::spool::SpoolWriter;
 
 /// How long a recorder that was told to stop waits for a segment that does not grow.
@@ -61,26 +67,56 @@ pub async fn record(
     writer: &SpoolWriter,
     mut span: watch::Receiver<Span>,
 ) {
-    let mut last = [None; 2];
+    let (mut picture, mut spooled) =
+        (Picture::default(), BTreeMap::<Track, (GroupSeq, Instant)>::new());
+    // Where the tracks that are waited for have got to, and when that last changed.
+    let (mut progress, mut progressed) = (Vec::new(), Instant::now());
     loop {
         let mut selector = Selector::new(*span.borrow_and_update());
-        let (mut changes, mut is_done) = (vec![stream.changes()], true);
+        let (mut changes, mut awaited) = (vec![stream.changes()], Vec::new());
         let has_ended = stream.broadcast().state() == BroadcastState::Ended;
-        for (track, last) in TrackKind::ALL.into_iter().zip(&mut last) {
-            let Some(rendition) = stream.get(track.as_str()) else { continue };
-            changes.push(rendition.changes());
-            let version = rendition.version();
-            let Snapshot { segments, ended, .. } = version.snapshot();
-            for segment in selector.select(segments) {
-                if matches!(segment.state, SegmentState::Complete(_)) && *last < Some(segment.seq) {
-                    *last = Some(segment.seq);
-                    spool(writer, track, &version, segment).await;
+        stream.broadcast().note_use();
+        picture.request(
+            stream,
+            spooled.get(&Track::VIDEO).map_or(Duration::MAX, |(_, at)| at.elapsed()),
+        );
+        for (track, renditions) in tracks(stream, &picture) {
+            changes.extend(renditions.iter().map(|rendition| rendition.changes()));
+            let versions: Vec<_> = renditions.iter().map(|rendition| rendition.version()).collect();
+            let mut segments = BTreeMap::new();
+            for (rendition, version) in renditions.iter().zip(&versions) {
+                for segment in selector.select(&version.snapshot().segments) {
+                    if !segment.is_gap() {
+                        segments.entry(segment.seq).or_insert(Found {
+                            rendition,
+                            version,
+                            segment,
+                        });
+                    }
                 }
             }
-            is_done &= *ended || segments.last().is_some_and(|it| selector.is_past(it));
+            for (seq, found) in segments {
+                let is_new = spooled.get(&track).is_none_or(|(last, _)| *last < seq);
+                if is_new && matches!(found.segment.state, SegmentState::Complete(_)) {
+                    spooled.insert(track, (seq, Instant::now()));
+                    spool(stream, writer, track, found).await;
+                }
+            }
+            let newest = versions
+                .iter()
+                .filter_map(|it| it.snapshot().segments.last())
+                .max_by_key(|it| it.seq);
+            if !versions.iter().all(|it| it.snapshot().ended)
+                && !newest.is_some_and(|it| selector.is_past(it))
+            {
+                awaited.push(newest.map(|it| (it.seq, it.parts.len())));
+            }
         }
         let is_stopping = selector.span.until.is_some() || has_ended;
-        if is_stopping && is_done {
+        if !is_stopping || awaited != progress {
+            (progress, progressed) = (awaited, Instant::now());
+        }
+        if is_stopping && (progress.is_empty() || progressed.elapsed() >= STALL_TIMEOUT) {
             return;
         }
         // A closed channel means the same as a change: the broadcast is over.
@@ -88,17 +124,44 @@ pub async fn record(
         tokio::select! {
             _ = changed => {}
             changed = span.changed() => if changed.is_err() { return },
-            () = tokio::time::sleep(STALL_TIMEOUT) => if is_stopping { return },
+            () = sleep_until(progressed + STALL_TIMEOUT) => {}
         }
     }
 }
 
-async fn spool(writer: &SpoolWriter, track: TrackKind, version: &Version, packaged: &Packaged) {
+/// The tracks to record, video first, each with the renditions that may have its segments.
+fn tracks(stream: &StreamRenditions, picture: &Picture) -> Vec<(Track, Vec<Arc<Rendition>>)> {
+    let audio = |rendition: &Arc<Rendition>| {
+        let track =
+            Track::parse(rendition.name().as_str()).filter(|track| *track != Track::VIDEO)?;
+        Some((track, vec![Arc::clone(rendition)]))
+    };
+    let mut tracks = vec![(Track::VIDEO, picture.renditions(stream))];
+    tracks.extend(stream.list().iter().filter_map(audio));
+    tracks
+}
+
+/// A segment, and where it is.
+struct Found<'a> {
+    rendition: &'a Rendition,
+    version: &'a Version,
+    segment: &'a Packaged,
+}
+
+async fn spool(stream: &StreamRenditions, writer: &SpoolWriter, track: Track, found: Found<'_>) {
+    let Found { rendition, version, segment: packaged } = found;
     let (config, Some(start)) = (&packaged.init.config, packaged.start()) else { return };
     let size = config.codec.display_size().map(|size| (size.width, size.height));
+    let language = stream.broadcast().track(rendition.name()).and_then(|track| track.language());
     let format = Format {
-        track,
-        init: packaged.init.version.0,
+        track: track.kind(),
+        number: track.number(),
+        language: language.map(|language| language.to_string()),
+        // Each rendition counts its own versions.
+        init: match rendition.name().as_str() == track.to_string() {
+            true => packaged.init.version.0,
+            false => crc32fast::hash(&packaged.init.data.to_bytes()),
+        },
         rate: config.rate.hz(),
         codecs: config.codec.codecs_string(),
         shape: size

@@ -31,7 +31,8 @@ pub(crate) fn encode(
     for piece in init_and_media.pieces() {
         content.extend_from_slice(piece);
     }
-    let (track, crc) = (format.track.as_str(), crc32fast::hash(&content));
+    // A `-` comes before the CRC.
+    let (track, crc) = (format.id().to_string().replace('-', ""), crc32fast::hash(&content));
     Ok((format!("{:020}-{track}-{crc:08x}{EXTENSION}", segment.seq), content))
 }
 

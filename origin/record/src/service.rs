@@ -9,6 +9,7 @@ use headwater_context::{Capability, Context};
 use headwater_http::api::Api;
 use headwater_media::StreamName;
 
+use crate::recorder::picture;
 use crate::recordings::{RecordingStatus, Recordings};
 use crate::{api, vod};
 
@@ -41,7 +42,9 @@ impl Capability for RecordService {
     }
 
     fn warnings(&self, stream: &StreamName) -> Vec<String> {
-        self.0.check(stream).err().iter().map(ToString::to_string).collect()
+        let recorded = self.0.running(stream).and_then(|_| self.0.context.packager.get(stream));
+        let picture = recorded.and_then(|renditions| picture::warning(&renditions));
+        self.0.check(stream).err().iter().map(ToString::to_string).chain(picture).collect()
     }
 
     async fn finish(&self) {

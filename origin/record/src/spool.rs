@@ -308,6 +308,11 @@ impl SpoolWriter {
         self.spool.measure();
     }
 
+    /// Counts a segment that has not come this far as lost.
+    pub(crate) fn lose(&self, cause: &str) {
+        self.queue.lose(cause.into());
+    }
+
     /// Notes that the recording is over, which the observer is told after the last upload.
     pub async fn finish(self) {
         let queue = Arc::clone(&self.queue);

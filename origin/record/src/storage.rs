@@ -1,5 +1,8 @@
 //! Opens a bucket or a folder.
 
+mod failure;
+mod settings;
+
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +15,6 @@ use object_store::prefix::PrefixStore;
 use object_store::{ObjectStore, RetryConfig};
 
 const SCHEMES: [&str; 3] = ["s3", "gs", "az"];
-const MESSAGE_CHARS_MAX: usize = 400;
 
 /// Why the storage has failed.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -27,12 +29,7 @@ pub enum StorageError {
 
 impl From<object_store::Error> for StorageError {
     fn from(error: object_store::Error) -> Self {
-        // A URL's query may have a signature.
-        let text = error.to_string();
-        let words = text.split_whitespace().map(|word| {
-            word.split_once('?').filter(|it| it.0.contains("://")).map_or(word, |it| it.0)
-        });
-        Self::Failed(words.collect::<Vec<_>>().join(" ").chars().take(MESSAGE_CHARS_MAX).collect())
+        Self::Failed(failure::in_words(&error.to_string()))
     }
 }
 
@@ -102,6 +99,8 @@ pub(crate) fn open(
             for (name, value) in options {
                 builder = builder.with_config(name.parse()?, value);
             }
+            settings::check(bucket, |name| builder.get_config_value(&name.parse().ok()?))
+                .map_err(StorageError::Failed)?;
             Ok(Arc::new(PrefixStore::new(builder.build()?, prefix)))
         }};
     }

@@ -1,19 +1,23 @@
 //! The segments that a request selects, in order and with audio beside video.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
 use headwater_media::WallTime;
 
-use crate::index::{Entries, Entry, EntryRef, RecordingId, TrackKind};
+use crate::index::{Entries, Entry, EntryRef, RecordingId, Track};
 
 /// Dates come in milliseconds, so a frame this shortly before one counts as at it.
 pub(crate) const ROUNDING_MICROS: i64 = 1_000;
 /// Segments whose times are further apart are not contiguous.
 const JUMP_MICROS: u64 = 50_000;
 
-/// How long video at the end of a growing playlist waits for its audio.
-const AUDIO_WAIT_MICROS: i64 = 3_000_000;
+/// How long the end of a growing playlist waits for a track that is missing there.
+const TRACK_WAIT_MICROS: i64 = 3_000_000;
+
+/// Audio that ends this much later than its video has gone on without it.
+pub(crate) const OUTLAST_MICROS: i64 = 200_000;
 
 /// What to play.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -38,26 +42,43 @@ impl Selection {
     }
 }
 
-/// A segment of the leading track, which is video if there is any, and the audio beside it.
+/// The video and the first audio of one sequence number.
 #[derive(Clone, Debug)]
 pub(crate) struct Slot {
+    /// The video, or else the audio.
     pub(crate) leader: EntryRef,
-    pub(crate) audio: Option<EntryRef>,
+    /// The audio beside the video.
+    audio: Option<EntryRef>,
 }
 
 impl Slot {
-    pub(crate) fn track(&self, track: TrackKind) -> Option<&Entry> {
-        Some(&*self.leader)
-            .filter(|it| it.format.track == track)
-            .or(self.audio.as_deref().filter(|_| track == TrackKind::Audio))
+    /// Of [`Track::VIDEO`] or [`Track::AUDIO`].
+    pub(crate) fn track(&self, track: Track) -> Option<&Entry> {
+        self.entries().find(|entry| entry.format.id() == track)
     }
 
-    /// Whether its media continues that of `before` without a jump.
+    pub(crate) fn entries(&self) -> impl Iterator<Item = &Entry> {
+        [&self.leader].into_iter().chain(&self.audio).map(|entry| &**entry)
+    }
+
+    fn has(&self, track: Track) -> bool {
+        self.track(track).is_some()
+    }
+
+    /// Whether the media of one of its tracks continues that of `before` without a jump.
     pub(crate) fn follows(&self, before: &Self) -> bool {
-        let (this, last) = (&self.leader.segment, &before.leader.segment);
+        let continues = |this: &Entry| {
+            let last = before.track(this.format.id())?;
+            Some(this.segment.start.abs_diff(last.segment.end()) <= JUMP_MICROS)
+        };
         self.leader.recording == before.leader.recording
-            && this.discontinuity == last.discontinuity
-            && this.start.abs_diff(last.start.saturating_add(last.duration)) <= JUMP_MICROS
+            && self.leader.segment.discontinuity == before.leader.segment.discontinuity
+            && self.entries().filter_map(continues).max().unwrap_or_else(|| self.is_next_to(before))
+    }
+
+    fn is_next_to(&self, other: &Self) -> bool {
+        self.leader.recording == other.leader.recording
+            && self.leader.segment.seq.abs_diff(other.leader.segment.seq) == 1
     }
 }
 
@@ -65,6 +86,8 @@ impl Slot {
 #[derive(Debug)]
 pub struct Timeline {
     pub(crate) slots: Vec<Slot>,
+    /// The entries of each audio track after the first, in order.
+    more_audio: Vec<(Track, Vec<EntryRef>)>,
     pub(crate) selection: Selection,
     pub(crate) dates: Range<i64>,
     /// The entries that its slots keep in memory, at most.
@@ -73,26 +96,17 @@ pub struct Timeline {
 
 impl Timeline {
     pub(crate) fn new(chunks: &[Entries], selection: Selection, dates: Range<i64>) -> Self {
-        let is_within = |it: &Entry| {
-            it.segment.end_date() - 2 * ROUNDING_MICROS > dates.start && it.segment.date < dates.end
+        let is_within = |slot: &Slot| {
+            let leader = &slot.leader.segment;
+            // Audio may go on after the video's last frame.
+            let outlasts = |end: &i64| *end > leader.end_date() + OUTLAST_MICROS;
+            let end = slot.audio.as_ref().map(|audio| audio.segment.end_date()).filter(outlasts);
+            end.unwrap_or(leader.end_date()) - 2 * ROUNDING_MICROS > dates.start
+                && leader.date < dates.end
         };
-        let mut all = chunks.iter().flat_map(|entries| entries.iter());
-        let has_video = all.any(|it| it.format.track == TrackKind::Video && is_within(it));
-        let audio = sorted(chunks, TrackKind::Audio);
-        let (leaders, audio) =
-            if has_video { (sorted(chunks, TrackKind::Video), audio) } else { (audio, Vec::new()) };
-        let mut slots: Vec<Slot> = Vec::with_capacity(leaders.len());
-        for leader in leaders {
-            // A recording that follows another at once begins with that one's last segment.
-            if slots.last().is_none_or(|last| last.leader.segment != leader.segment) {
-                let beside = audio.binary_search_by_key(&key(&leader), |entry| key(entry));
-                slots.push(Slot { leader, audio: beside.ok().map(|at| audio[at].clone()) });
-            }
-        }
-        slots.truncate(
-            slots.iter().rposition(|it| is_within(&it.leader)).map_or(0, |last| last + 1),
-        );
-        let first = slots.iter().position(|it| is_within(&it.leader)).unwrap_or(0);
+        let mut slots = slots(chunks);
+        slots.truncate(slots.iter().rposition(is_within).map_or(0, |last| last + 1));
+        let first = slots.iter().position(is_within).unwrap_or(0);
         // Decoding starts at a keyframe.
         let start = slots
             .iter()
@@ -100,15 +114,20 @@ impl Timeline {
             .rposition(|it| it.leader.segment.independent)
             .unwrap_or(first);
         slots.drain(..start);
+        let all = chunks.iter().flat_map(|entries| entries.iter()).map(|entry| entry.format.id());
+        let more: BTreeSet<_> = all.filter(|track| *track > Track::AUDIO).collect();
+        let more_audio = more.into_iter().map(|track| (track, sorted(chunks, track))).collect();
         let entry_count = chunks.iter().map(|entries| entries.len()).sum();
-        Self { slots, selection, dates, entry_count }
+        Self { slots, more_audio, selection, dates, entry_count }
     }
 
     /// The bytes that it takes.
     #[doc(hidden)]
     #[must_use]
     pub fn memory(&self) -> u64 {
-        (self.entry_count * size_of::<Entry>() + self.slots.capacity() * size_of::<Slot>()) as u64
+        let more: usize = self.more_audio.iter().map(|(_, entries)| entries.capacity()).sum();
+        let slots = self.slots.capacity() * size_of::<Slot>();
+        (self.entry_count * size_of::<Entry>() + slots + more * size_of::<EntryRef>()) as u64
     }
 
     /// Whether it has no segments.
@@ -120,25 +139,47 @@ impl Timeline {
     /// Whether all its tracks are stored up to `date`.
     #[must_use]
     pub fn reaches(&self, date: WallTime) -> bool {
-        let has_audio = self.slots.iter().any(|slot| slot.audio.is_some());
         self.slots.last().is_some_and(|last| {
-            last.leader.segment.end_date() >= date.0 && last.audio.is_some() == has_audio
+            last.leader.segment.end_date() >= date.0
+                && self.tracks().into_iter().all(|track| self.entry(last, track).is_some())
         })
     }
 
-    /// The slots without the last ones whose audio may yet be stored. Players skip a gap for good.
+    /// The slots without the last ones of which a track may yet be stored. Players skip a gap for good.
     pub(crate) fn settled(&self) -> &[Slot] {
-        let Some(heard) = self.slots.iter().rposition(|slot| slot.audio.is_some()) else {
-            return &self.slots;
-        };
         let date = |slot: Option<&Slot>| slot.map_or(0, |it| it.leader.segment.date);
-        let has_ended =
-            date(self.slots.last()) - date(self.slots.get(heard + 1)) > AUDIO_WAIT_MICROS;
-        if has_ended { &self.slots } else { &self.slots[..=heard] }
+        let count = |track| {
+            let after = self.slots.iter().rposition(|slot| self.entry(slot, track).is_some())? + 1;
+            let has_ended =
+                date(self.slots.last()) - date(self.slots.get(after)) > TRACK_WAIT_MICROS;
+            (!has_ended).then_some(after)
+        };
+        &self.slots[..self.tracks().into_iter().filter_map(count).min().unwrap_or(self.slots.len())]
     }
 
-    pub(crate) fn entries(&self, track: TrackKind) -> impl Iterator<Item = &Entry> {
-        self.slots.iter().filter_map(move |slot| slot.track(track))
+    /// Leaves out the slots that begin after `date`.
+    pub(crate) fn end_after(&mut self, date: i64) {
+        let last = self.slots.iter().rposition(|slot| slot.leader.segment.date <= date);
+        self.slots.truncate(last.map_or(0, |last| last + 1));
+    }
+
+    /// The tracks that have segments, video first.
+    pub(crate) fn tracks(&self) -> Vec<Track> {
+        let more = self.more_audio.iter().map(|(track, _)| *track);
+        let all = [Track::VIDEO, Track::AUDIO].into_iter().chain(more);
+        all.filter(|track| self.entries(*track).next().is_some()).collect()
+    }
+
+    pub(crate) fn entry<'a>(&'a self, slot: &'a Slot, track: Track) -> Option<&'a Entry> {
+        let Some((_, entries)) = self.more_audio.iter().find(|(own, _)| *own == track) else {
+            return slot.track(track);
+        };
+        let at = entries.binary_search_by_key(&key(&slot.leader), |entry| key(entry)).ok()?;
+        Some(&entries[at])
+    }
+
+    pub(crate) fn entries(&self, track: Track) -> impl DoubleEndedIterator<Item = &Entry> {
+        self.slots.iter().filter_map(move |slot| self.entry(slot, track))
     }
 
     /// How many microseconds of a segment are before the end, if that is within it.
@@ -153,53 +194,39 @@ fn key(entry: &Entry) -> (RecordingId, u64) {
 }
 
 /// A track's entries in order. Of two with the same number, that of the later file counts.
-fn sorted(chunks: &[Entries], track: TrackKind) -> Vec<EntryRef> {
+fn sorted(chunks: &[Entries], track: Track) -> Vec<EntryRef> {
     let all = chunks.iter().flat_map(EntryRef::all);
-    let mut entries: Vec<_> = all.filter(|entry| entry.format.track == track).collect();
+    let mut entries: Vec<_> = all.filter(|entry| entry.format.id() == track).collect();
     entries.reverse();
     entries.sort_by_key(|entry| key(entry));
     entries.dedup_by_key(|entry| key(entry));
     entries
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::index::{Format, Segment};
-
-    /// The gaps and the segments of a growing audio playlist, of segments of one second.
-    fn audio_listed(video: u64, audio: u64) -> (usize, usize) {
-        let recording = RecordingId::at(WallTime(0));
-        let entry = |track, seq: u64| {
-            let (codecs, keys, date) = (String::new(), String::new(), seq as i64 * 1_000_000);
-            let format = Format { track, init: 0, rate: 1, codecs, shape: (1, 1), keys };
-            let segment = Segment {
-                seq,
-                discontinuity: 0,
-                date,
-                start: date,
-                lead: 0,
-                duration: 1_000_000,
-                bytes: 1,
-                independent: true,
-            };
-            Entry { recording, format: format.into(), segment }
-        };
-        let entries = (0..video)
-            .map(|seq| entry(TrackKind::Video, seq))
-            .chain((0..audio).map(|seq| entry(TrackKind::Audio, seq)));
-        let timeline = Timeline::new(
-            &[Entries::new(entries.collect())],
-            Selection::Recording(recording),
-            0..i64::MAX,
-        );
-        let playlist = timeline.playlist(TrackKind::Audio, false).unwrap();
-        (playlist.matches("#EXT-X-GAP").count(), playlist.matches("/audio/").count() - 1)
+/// A slot for each number that has video or the first audio.
+fn slots(chunks: &[Entries]) -> Vec<Slot> {
+    let (video, audio) = (sorted(chunks, Track::VIDEO), sorted(chunks, Track::AUDIO));
+    let mut slots = Vec::with_capacity(video.len().max(audio.len()));
+    let mut audio = audio.into_iter().peekable();
+    let alone = |leader| Slot { leader, audio: None };
+    for leader in video {
+        slots.extend(std::iter::from_fn(|| audio.next_if(|it| key(it) < key(&leader))).map(alone));
+        slots.push(Slot { audio: audio.next_if(|it| key(it) == key(&leader)), leader });
     }
+    slots.extend(audio.map(alone));
+    // A recording that follows another at once begins with that one's last segment.
+    slots.dedup_by(|next, last| next.leader.segment == last.leader.segment);
+    let strays: Vec<_> = (0..slots.len()).map(|at| is_stray(&slots, at)).collect();
+    let mut strays = strays.into_iter();
+    slots.retain(|_| strays.next() == Some(false));
+    slots
+}
 
-    #[test]
-    fn audio_is_a_gap_only_once_it_is_overdue() {
-        assert_eq!(audio_listed(5, 4), (0, 4));
-        assert_eq!(audio_listed(10, 4), (6, 4));
-    }
+/// Audio begins a little apart from its video, so it may have one segment more at either end of a span.
+fn is_stray(slots: &[Slot], at: usize) -> bool {
+    let beside = [at.wrapping_sub(1), at + 1].map(|other| {
+        let other = slots.get(other).filter(|other| other.is_next_to(&slots[at]));
+        other.map(|other| other.has(Track::VIDEO))
+    });
+    !slots[at].has(Track::VIDEO) && matches!(beside, [Some(true), None] | [None, Some(true)])
 }

@@ -1,25 +1,33 @@
 //! Uploads a spool folder in order: segments first, then the index that lists them. Only then are they
 //! removed from the spool, so a crash at any point loses nothing.
+#![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::io;
+use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::FutureExt as _;
 use futures_util::future::try_join_all;
+use tokio::time::{Instant, sleep_until};
 
+use crate::INTERNAL_ERROR;
 use crate::archive::Archive;
 use crate::disk::{blocking, found, is_shortage};
-use crate::index::{CHUNK_MICROS, Chunk};
+use crate::index::{CHUNK_MICROS, Chunk, Format, Segment};
 use crate::queue::Queue;
+use crate::sample_file;
 use crate::segment_file::{self, Spooled};
 use crate::spool::{Destination, Spool};
 use crate::storage::{self, StorageError};
 
-/// Segments that are uploaded at once, and then indexed.
+/// Segments that are uploaded at once.
 const BATCH: usize = 8;
-const RETRY_FIRST: Duration = Duration::from_millis(500);
+/// Google Cloud Storage and R2 refuse to write one object more often.
+const REWRITE_INTERVAL: Duration = Duration::from_secs(1);
+const RETRY_FIRST: Duration = REWRITE_INTERVAL;
 const RETRY_MAX: Duration = Duration::from_secs(15);
 /// After this many failed reads a file counts as damaged, so that those behind it are uploaded.
 const READ_ATTEMPTS: u32 = 5;
@@ -50,8 +58,24 @@ pub trait Observer: Send + Sync {
     }
 }
 
-/// An index file, with the date in its name.
-type Index = (i64, Chunk);
+/// An index file.
+#[derive(Clone)]
+struct Index {
+    /// The one in its name.
+    date: i64,
+    chunk: Chunk,
+    /// For its file in `samples/`, which is written once the index file is complete.
+    records: Vec<u8>,
+}
+
+/// A segment that is stored, and not yet listed.
+struct Stored {
+    /// In the spool.
+    file: String,
+    format: Format,
+    segment: Segment,
+    record: Vec<u8>,
+}
 
 struct Uploader<'a> {
     spool: &'a Arc<Spool>,
@@ -60,6 +84,8 @@ struct Uploader<'a> {
     writer: String,
     /// The index file that is being written, with its storage.
     open: Option<(Arc<Archive>, Index)>,
+    /// From when on a bucket takes that file again.
+    rewrite_at: Instant,
     /// The file whose last reads have failed, and how many.
     failed_reads: Option<(String, u32)>,
 }
@@ -67,6 +93,7 @@ struct Uploader<'a> {
 /// Where one batch goes.
 struct Target {
     archive: Arc<Archive>,
+    is_bucket: bool,
     /// The storage's folder, if it is on the data folder's disk.
     shared_folder: Option<PathBuf>,
 }
@@ -75,7 +102,14 @@ struct Target {
 pub(crate) async fn run(spool: &Arc<Spool>, queue: &Arc<Queue>) {
     let unique = queue.name.rsplit('-').next().unwrap_or_default();
     let writer = format!("{unique}{:08x}", getrandom::u32().unwrap_or_else(|_| std::process::id()));
-    let mut uploader = Uploader { spool, queue, writer, open: None, failed_reads: None };
+    let mut uploader = Uploader {
+        spool,
+        queue,
+        writer,
+        open: None,
+        rewrite_at: Instant::now(),
+        failed_reads: None,
+    };
     let (stream, mut pause) = (&queue.destination.stream, RETRY_FIRST);
     loop {
         let had_writer = queue.has_writer();
@@ -86,7 +120,9 @@ pub(crate) async fn run(spool: &Arc<Spool>, queue: &Arc<Queue>) {
             queue.changed.notified().await;
             continue;
         }
-        let uploaded = uploader.upload_batch().await;
+        let uploaded = AssertUnwindSafe(uploader.upload()).catch_unwind().await;
+        let uploaded =
+            uploaded.unwrap_or_else(|_| Err(StorageError::Failed(INTERNAL_ERROR.into())));
         spool.measure();
         let Err(error) = uploaded else {
             if queue.set_upload_problem(None).is_some() {
@@ -102,6 +138,9 @@ pub(crate) async fn run(spool: &Arc<Spool>, queue: &Arc<Queue>) {
         metrics::counter!("headwater_record_upload_failures_total").increment(1);
         tokio::time::sleep(pause).await;
         pause = (pause * 2).min(RETRY_MAX);
+    }
+    if let Err(error) = uploader.complete_open_index().await {
+        tracing::warn!(%stream, %error, "cannot store a recording's last sample tables, so its MP4 file starts later");
     }
     close(spool, queue).await;
 }
@@ -129,22 +168,27 @@ fn disk_failed(error: io::Error) -> StorageError {
 }
 
 impl Uploader<'_> {
-    async fn upload_batch(&mut self) -> Result<(), StorageError> {
+    /// Stores segments until the index may be written, and then lists them in it.
+    async fn upload(&mut self) -> Result<(), StorageError> {
         let target = self.target().await?;
-        // A batch is on a shared disk twice until it is indexed.
-        let count = if target.shared_folder.is_some() { 1 } else { BATCH };
-        let (mut files, mut segments) = (Vec::new(), Vec::new());
-        for file in self.queue.oldest(count) {
-            if let Some(segment) = self.read(&file).await.map_err(disk_failed)? {
-                files.push(file);
-                segments.push(segment);
+        self.open.take_if(|(archive, _)| !Arc::ptr_eq(archive, &target.archive));
+        let mut stored = Vec::new();
+        loop {
+            let is_due = !target.is_bucket || Instant::now() >= self.rewrite_at;
+            let has_more = self.store_batch(&target, &mut stored).await?;
+            if is_due {
+                break;
+            } else if !has_more {
+                sleep_until(self.rewrite_at).await;
             }
         }
-        segments.sort_by_key(|spooled| spooled.segment.date);
-        self.store(&target, &segments).await?;
+        stored.sort_by_key(|stored| stored.segment.date);
+        let listed = self.list(&target, &stored).await;
+        self.rewrite_at = Instant::now() + REWRITE_INTERVAL;
+        listed?;
         let queue = Arc::clone(self.queue);
         let removed = blocking(move || {
-            for file in files {
+            for Stored { file, .. } in stored {
                 let stored = u64::from(queue.remove(&file)?.is_some());
                 metrics::counter!("headwater_record_segments_total", "result" => "stored")
                     .increment(stored);
@@ -159,10 +203,14 @@ impl Uploader<'_> {
         let archive = spool.observer.archive(destination)?;
         let location = spool.observer.location(destination);
         let Some(folder) = storage::folder(&location).map(PathBuf::from) else {
-            return Ok(Target { archive, shared_folder: None });
+            return Ok(Target { archive, is_bucket: true, shared_folder: None });
         };
         let shared_folder = blocking(move || Ok(spool.shares_disk(&folder)?.then_some(folder)));
-        Ok(Target { archive, shared_folder: shared_folder.await.map_err(disk_failed)? })
+        Ok(Target {
+            archive,
+            is_bucket: false,
+            shared_folder: shared_folder.await.map_err(disk_failed)?,
+        })
     }
 
     /// `None` if the file is damaged, and has been set aside.
@@ -195,32 +243,92 @@ impl Uploader<'_> {
         Ok(None)
     }
 
-    async fn store(&mut self, target: &Target, segments: &[Spooled]) -> Result<(), StorageError> {
-        if segments.is_empty() {
-            return Ok(());
+    /// Adds to `stored`, and returns whether there was anything to add.
+    async fn store_batch(
+        &mut self,
+        target: &Target,
+        stored: &mut Vec<Stored>,
+    ) -> Result<bool, StorageError> {
+        // A batch is on a shared disk twice until it is indexed.
+        let count = if target.shared_folder.is_some() { 1 } else { BATCH };
+        let mut files = self.queue.oldest(stored.len() + count);
+        files.retain(|file| stored.iter().all(|stored| stored.file != *file));
+        files.truncate(count);
+        let (has_files, mut segments) = (!files.is_empty(), Vec::new());
+        for file in files {
+            segments.extend(
+                self.read(&file).await.map_err(disk_failed)?.map(|segment| (file, segment)),
+            );
         }
-        let open = self.open.clone().filter(|(archive, _)| Arc::ptr_eq(archive, &target.archive));
-        let mut indexes: Vec<Index> = open.into_iter().map(|(_, index)| index).collect();
-        let tracks = indexes.iter().flat_map(|(_, chunk)| &chunk.tracks);
-        let mut inits: Vec<_> = tracks.map(|(format, _)| format.init_file()).collect();
-        for Spooled { format, init, .. } in segments {
+        let listed =
+            self.open.iter().flat_map(|(_, index)| &index.chunk.tracks).map(|(format, _)| format);
+        let mut inits: Vec<_> = listed
+            .chain(stored.iter().map(|stored| &stored.format))
+            .map(Format::init_file)
+            .collect();
+        for (_, Spooled { format, init, .. }) in &segments {
             if !inits.contains(&format.init_file()) {
                 self.put(target, format.init_file(), init.clone()).await?;
                 inits.push(format.init_file());
             }
         }
-        let puts = segments.iter().map(|Spooled { format, segment, media, .. }| {
+        let puts = segments.iter().map(|(_, Spooled { format, segment, media, .. })| {
             self.put(target, format.segment_file(segment), media.clone())
         });
         try_join_all(puts).await?;
-        add_to_indexes(&mut indexes, segments);
-        for (date, chunk) in &indexes {
-            let json = serde_json::to_vec(chunk).map_err(|error| disk_failed(error.into()))?;
-            let file = format!("index/{:013}-{}.json", date / 1_000, self.writer);
-            self.put(target, file, json.into()).await?;
+        stored.extend(segments.into_iter().map(
+            |(file, Spooled { format, segment, media, .. })| Stored {
+                record: sample_file::record(&format, &segment, &media),
+                file,
+                format,
+                segment,
+            },
+        ));
+        Ok(has_files)
+    }
+
+    async fn list(&mut self, target: &Target, stored: &[Stored]) -> Result<(), StorageError> {
+        if stored.is_empty() {
+            return Ok(());
+        }
+        let mut indexes: Vec<_> = self.open.iter().map(|(_, index)| index.clone()).collect();
+        add_to_indexes(&mut indexes, stored);
+        for (at, index) in indexes.iter().enumerate() {
+            let json =
+                serde_json::to_vec(&index.chunk).map_err(|error| disk_failed(error.into()))?;
+            self.put(target, format!("index/{}.json", self.name_of(index)), json.into()).await?;
+            if at + 1 < indexes.len() {
+                self.put_tables(target, index).await?;
+            }
         }
         self.open = indexes.pop().map(|index| (Arc::clone(&target.archive), index));
         Ok(())
+    }
+
+    fn name_of(&self, index: &Index) -> String {
+        format!("{:013}-{}", index.date / 1_000, self.writer)
+    }
+
+    async fn put_tables(&self, target: &Target, index: &Index) -> Result<(), StorageError> {
+        if index.records.is_empty() {
+            return Ok(());
+        }
+        self.put(
+            target,
+            sample_file::path(&self.name_of(index)),
+            sample_file::encode(&index.records),
+        )
+        .await
+    }
+
+    async fn complete_open_index(&mut self) -> Result<(), StorageError> {
+        let Some((archive, index)) = self.open.take() else { return Ok(()) };
+        let target = self.target().await?;
+        if Arc::ptr_eq(&archive, &target.archive) {
+            self.put_tables(&target, &index).await
+        } else {
+            Ok(())
+        }
     }
 
     async fn put(&self, target: &Target, file: String, bytes: Bytes) -> Result<(), StorageError> {
@@ -236,17 +344,17 @@ impl Uploader<'_> {
     }
 }
 
-fn add_to_indexes(indexes: &mut Vec<Index>, segments: &[Spooled]) {
-    for Spooled { format, segment, .. } in segments {
-        match indexes.last_mut() {
-            Some((date, chunk)) if segment.date.abs_diff(*date) < CHUNK_MICROS.unsigned_abs() => {
-                chunk.add(format, *segment);
-            }
-            _ => {
-                let mut chunk = Chunk { version: Chunk::VERSION, ..Chunk::default() };
-                chunk.add(format, *segment);
-                indexes.push((segment.date, chunk));
-            }
+fn add_to_indexes(indexes: &mut Vec<Index>, stored: &[Stored]) {
+    for Stored { format, segment, record, .. } in stored {
+        let is_near =
+            |index: &Index| segment.date.abs_diff(index.date) < CHUNK_MICROS.unsigned_abs();
+        if !indexes.last().is_some_and(is_near) {
+            let chunk = Chunk { version: Chunk::VERSION, ..Chunk::default() };
+            indexes.push(Index { date: segment.date, chunk, records: Vec::new() });
+        }
+        if let Some(index) = indexes.last_mut() {
+            index.chunk.add(format, *segment);
+            index.records.extend(record);
         }
     }
 }

@@ -26,8 +26,7 @@ fn chunk(file: i64, tracks: &[TrackKind]) -> Chunk {
         independent: true,
     };
     let track = |track: &TrackKind| {
-        let (codecs, keys) = ("avc1.42c00b".into(), String::new());
-        let format = Format { track: *track, init: 0, rate: 90_000, codecs, shape: (16, 9), keys };
+        let format = Format::example(*track);
         let numbers = file * SEGMENTS_PER_FILE..(file + 1) * SEGMENTS_PER_FILE;
         (format, numbers.map(segment).collect())
     };
@@ -126,7 +125,12 @@ async fn retention_keeps_a_damaged_index_file_with_its_media_and_goes_on() {
     for bytes in damaged(1) {
         let stored = Stored::new(3, &TrackKind::ALL).await;
         stored.put(&file_name(1), bytes).await;
-        let media = ["video/init-0.mp4", "video/60000150.m4s", "video/60000300.m4s"];
+        let media = [
+            "video/init-0.mp4",
+            "video/60000150.m4s",
+            "video/60000300.m4s",
+            &file_name(2).replace("index", "samples").replace("json", "bin"),
+        ];
         for file in media {
             stored.put(file, "media").await;
         }
@@ -134,7 +138,11 @@ async fn retention_keeps_a_damaged_index_file_with_its_media_and_goes_on() {
         for file in [&file_name(1), media[0], media[1]] {
             assert!(stored.has(file).await, "{file}");
         }
-        assert!(!stored.has(&file_name(2)).await && !stored.has(media[2]).await);
+        assert!(
+            !stored.has(&file_name(2)).await
+                && !stored.has(media[2]).await
+                && !stored.has(media[3]).await
+        );
     }
 }
 

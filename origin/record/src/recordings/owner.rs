@@ -1,10 +1,12 @@
 //! Runs a recorder for each recorded stream that this node owns.
 
 use std::collections::BTreeMap;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::{Destination, RecordingId, Span, SpoolWriter, record};
+use crate::{Destination, INTERNAL_ERROR, RecordingId, Span, SpoolWriter, record};
+use futures_util::FutureExt as _;
 use headwater_access::log_limit::LogLimit;
 use headwater_cluster::id::NodeId;
 use headwater_cluster::view::View;
@@ -168,7 +170,11 @@ impl Recorder {
         tokio::spawn(async move {
             let has_ended = || renditions.broadcast().state() == BroadcastState::Ended;
             loop {
-                record(&renditions, &writer, span.subscribe()).await;
+                let recorded = AssertUnwindSafe(record(&renditions, &writer, span.subscribe()));
+                if recorded.catch_unwind().await.is_err() {
+                    writer.lose(INTERNAL_ERROR);
+                    tokio::time::sleep(RETRY_INTERVAL).await;
+                }
                 let resumed = async { changes.wait_for(|span| span.until.is_none()).await.is_ok() };
                 if has_ended() || released.run_until_cancelled(resumed).await != Some(true) {
                     break;

@@ -105,12 +105,14 @@ struct Rig {
     /// Whether the spool takes the store for a bucket, which needs no disk.
     is_bucket: AtomicBool,
     is_away: AtomicBool,
+    panics_once: AtomicBool,
     is_ready_for_end: AtomicBool,
     finished: AtomicUsize,
 }
 
 impl Observer for Rig {
     fn archive(&self, _: &Destination) -> Result<Arc<Archive>, StorageError> {
+        assert!(!self.panics_once.swap(false, Ordering::SeqCst));
         match self.is_away.load(Ordering::SeqCst) {
             true => Err(StorageError::Failed("the storage is away".into())),
             false => Ok(Arc::clone(&self.archive)),
@@ -150,6 +152,7 @@ impl Rig {
             archive: Arc::new(archive),
             is_bucket: AtomicBool::new(true),
             is_away: AtomicBool::new(false),
+            panics_once: AtomicBool::new(false),
             is_ready_for_end: AtomicBool::new(true),
             finished: AtomicUsize::new(0),
         })
@@ -217,14 +220,7 @@ fn destination(stream: &str) -> Destination {
 }
 
 fn segment(seq: u64) -> (Format, Segment, Rope) {
-    let format = Format {
-        track: TrackKind::Video,
-        init: 1,
-        rate: 90_000,
-        codecs: "avc1.42c01e".into(),
-        shape: (160, 90),
-        keys: String::new(),
-    };
+    let format = Format::example(TrackKind::Video);
     let start = seq as i64 * 1_000_000;
     let segment = Segment {
         seq,
@@ -322,7 +318,7 @@ async fn whichever_operation_fails_once_after_a_restart_nothing_is_lost() {
 #[tokio::test(start_paused = true)]
 async fn each_write_to_the_storage_is_retried_and_its_failure_is_told() {
     // A folder in a file's place, or the reverse, makes the write fail.
-    for obstacle in ["video/init-1.mp4/obstacle", "video/0.m4s/obstacle", "index"] {
+    for obstacle in ["video/init-0.mp4/obstacle", "video/0.m4s/obstacle", "index"] {
         let rig = Rig::new();
         let file = rig.recording_folder("cam").join(obstacle);
         std::fs::create_dir_all(file.parent().unwrap()).unwrap();
@@ -519,4 +515,37 @@ fn the_space_of_a_folder_that_does_not_exist_yet_is_that_of_its_disk() {
     let missing = LocalDisk.space(&std::env::temp_dir().join("headwater-no/such/folder")).unwrap();
     assert_eq!((missing.device, missing.total), (existing.device, existing.total));
     assert!(missing.free <= missing.total && missing.total > 0);
+}
+
+#[tokio::test(start_paused = true)]
+#[allow(clippy::disallowed_methods, reason = "virtual time")]
+async fn a_buckets_index_is_rewritten_once_a_second_at_most_and_a_backlog_is_not_held_up() {
+    let rig = Rig::new();
+    let spool = rig.open(ROOMY);
+    let writer = spool.writer(destination("cam"));
+    let (mut listed, mut changes) = (0, Vec::new());
+    // Two hundred segments a second.
+    for step in 0..250 {
+        write(&writer, step.min(50) * 4..(step + 1).min(50) * 4).await;
+        tokio::time::sleep(FLUSH_POLL).await;
+        let count = rig.stored("cam").len();
+        if std::mem::replace(&mut listed, count) != count {
+            changes.push(tokio::time::Instant::now());
+        }
+    }
+    assert!((2..=3).contains(&changes.len()) && listed == 200, "{listed} after {changes:?}");
+    assert!(changes.is_sorted_by(|one, next| *next - *one >= Duration::from_secs(1) - FLUSH_POLL));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_upload_that_panics_is_told_and_retried() {
+    let rig = Rig::new();
+    rig.panics_once.store(true, Ordering::SeqCst);
+    let spool = rig.open(ROOMY);
+    let writer = spool.writer(destination("cam"));
+    write(&writer, 0..1).await;
+    until(|| problem(&writer.queue).contains("internal error")).await;
+    writer.finish().await;
+    flush(&spool).await;
+    assert_eq!(rig.stored("cam"), [0]);
 }

@@ -1,44 +1,84 @@
 //! MP4 files. A download is a session: it has a slot, and ends with its token.
 
-use crate::config::RecordLimits;
-use headwater_http::Problem;
 use std::sync::Arc;
+use std::time::Duration;
 
-use crate::{Archive, RecordingId, Selection, StorageError};
 use axum::BoxError;
 use axum::body::Body;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::{IntoResponse as _, Redirect, Response};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, stream};
 use headwater_access::Ticket;
 use headwater_access::shares::{Allowance, Claim};
-use http::Method;
-use http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE};
+use headwater_hls::service::{Ranged, range};
+use headwater_http::{Problem, params};
+use http::header::{
+    ACCEPT_RANGES, CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE,
+    ETAG, IF_RANGE, RANGE,
+};
+use http::{Method, StatusCode};
 
-use super::problems::{not_served, nothing_stored};
+use super::layouts::Key;
+use super::problems::{not_served, nothing_stored, too_long_for_a_file};
+use super::progress::Progress;
 use super::{Visit, target};
+use crate::config::RecordLimits;
+use crate::download::{self, Layout};
+use crate::{Archive, DownloadError, RecordingId, Selection, StorageError, Timeline};
+
+/// A player that seeks asks for the next range before its last request is seen to have ended.
+const SEEK_PATIENCE: Duration = Duration::from_secs(2);
+/// The query's key that ends a growing file for good: the date of its last segment, in microseconds.
+const UNTIL: &str = "until";
 
 pub(super) async fn respond(visit: &Visit<'_>, archive: Arc<Archive>) -> Result<Response, Problem> {
-    let stream = &visit.target.stream;
+    let header = |name| visit.parts.headers.get(name).and_then(|value| value.to_str().ok());
+    let (stream, mut wanted) = (&visit.target.stream, header(RANGE));
     let (selection, _) = target::select(visit.recordings, &visit.target, visit.parts)?;
+    let until = params::number(visit.parts, UNTIL, "a whole number")?;
     let slots = Allowance {
         total: visit.context.startup.section::<RecordLimits>().downloads.into(),
         share: visit.context.config().section::<RecordLimits>().client_downloads.into(),
     };
-    let slot = visit.limits.download(visit.client, slots)?;
+    let patience = wanted.map_or(Duration::ZERO, |_| SEEK_PATIENCE);
+    let slot = visit.limits.download(visit.client, slots, patience).await?;
+    let (turn, progress) = (visit.limits.turn(visit.client).await?, Progress::of(visit, selection));
+    let (mut timeline, mut memory) = visit.timeline(&archive, selection, &turn).await?;
+    until.into_iter().for_each(|date| timeline.end_after(date));
+    let last = timeline.settled().last().ok_or_else(nothing_stored)?.leader.segment.date;
+    if until.is_none() && !progress.is_complete(&timeline) {
+        // Each length of a growing file has other bytes, so a player gets an address for one.
+        if wanted.is_some_and(|range| range.starts_with("bytes=0-")) {
+            let query =
+                visit.parts.uri.query().map(|query| format!("{query}&")).unwrap_or_default();
+            let location = format!("{}?{query}{UNTIL}={last}", visit.target.file);
+            return Ok(
+                ([(CACHE_CONTROL, "no-store")], Redirect::temporary(&location)).into_response()
+            );
+        }
+        wanted = wanted.filter(|_| header(IF_RANGE).is_some());
+    }
     // `HEAD` must not take one of the token's sessions.
     let mut ticket = None;
     if visit.parts.method != Method::HEAD {
         let opened = visit.context.access.start_download(&visit.viewer).await;
         ticket = Some(opened.map_err(|refusal| visit.refused(&refusal))?);
     }
-    let turn = visit.limits.turn(visit.client).await?;
-    // A file's timeline is short, so after this the slot bounds its memory.
-    let (timeline, _claim) = visit.timeline(&archive, selection, &turn).await?;
-    if timeline.is_empty() {
-        return Err(nothing_stored());
-    }
-    let file = crate::mp4(archive, stream.clone(), timeline).await.map_err(not_served)?;
+    let layout = lay_out(visit, &archive, timeline, &mut memory).await?;
+    let (length, tag) = (layout.length(), layout.tag());
+    let wanted = wanted.filter(|_| header(IF_RANGE).is_none_or(|known| known == tag));
+    let (status, bytes, content_range) =
+        match wanted.map_or(Ranged::Whole, |wanted| range(wanted, length)) {
+            Ranged::Whole => (StatusCode::OK, 0..length, None),
+            Ranged::Partial(bytes) => {
+                let text = format!("bytes {}-{}/{length}", bytes.start, bytes.end - 1);
+                (StatusCode::PARTIAL_CONTENT, bytes, Some([(CONTENT_RANGE, text)]))
+            }
+            Ranged::Unsatisfiable => {
+                let headers = [(CONTENT_RANGE, format!("bytes */{length}"))];
+                return Ok((StatusCode::RANGE_NOT_SATISFIABLE, headers).into_response());
+            }
+        };
     let id = match selection {
         Selection::Recording(id) | Selection::Dvr(id, _) => id,
         Selection::Clip(from, _) => RecordingId::at(from),
@@ -47,14 +87,52 @@ pub(super) async fn respond(visit: &Visit<'_>, archive: Arc<Archive>) -> Result<
     let headers = [
         (CONTENT_TYPE, "video/mp4".into()),
         (CONTENT_DISPOSITION, name),
+        (CONTENT_LENGTH, (bytes.end - bytes.start).to_string()),
+        (ACCEPT_RANGES, "bytes".into()),
+        (ETAG, tag),
         (CACHE_CONTROL, "no-store".into()),
     ];
-    let body = match ticket {
-        Some(ticket) => Body::from_stream(while_allowed(file, ticket, slot)),
-        // Of unknown length, like the file.
-        None => Body::from_stream(stream::empty::<Result<Bytes, BoxError>>()),
+    let file = download::read(archive, stream.clone(), layout, bytes);
+    let body = ticket.map_or_else(Body::empty, |ticket| {
+        Body::from_stream(while_allowed(file, ticket, [slot, memory]))
+    });
+    Ok((status, headers, content_range, body).into_response())
+}
+
+/// `claim` holds the timeline's memory, and afterwards the layout's.
+async fn lay_out(
+    visit: &Visit<'_>,
+    archive: &Archive,
+    timeline: Timeline,
+    claim: &mut Claim,
+) -> Result<Arc<Layout>, Problem> {
+    let (memory, stream) = (visit.memory(), &visit.target.stream);
+    let key = Key::new(stream, &timeline);
+    let layout = match visit.limits.layouts.get(&key) {
+        Some(known) => known,
+        None => {
+            let (mut held, mut shortage) = (0, None);
+            let fits = |bytes| {
+                let bytes = timeline.memory() + bytes;
+                let is_possible = bytes <= memory.for_requests().share;
+                if is_possible && std::mem::replace(&mut held, bytes) != bytes {
+                    shortage = memory.resize(claim, bytes).err();
+                }
+                is_possible && shortage.is_none()
+            };
+            let made = Layout::new(archive, stream, &timeline, fits).await;
+            let layout = Arc::new(made.map_err(|error| match error {
+                DownloadError::TooLong { minutes_max, .. } => {
+                    shortage.unwrap_or_else(|| too_long_for_a_file(minutes_max / 2))
+                }
+                other => not_served(other),
+            })?);
+            visit.limits.layouts.insert(key, &layout, memory.for_layouts());
+            layout
+        }
     };
-    Ok((headers, body).into_response())
+    memory.resize(claim, layout.memory())?;
+    Ok(layout)
 }
 
 /// Fails when the ticket ends, so that the client sees an incomplete file. The slot is free after the
@@ -62,15 +140,15 @@ pub(super) async fn respond(visit: &Visit<'_>, archive: Arc<Archive>) -> Result<
 fn while_allowed(
     file: impl Stream<Item = Result<Bytes, StorageError>> + Send + 'static,
     ticket: Ticket,
-    slot: Claim,
+    claims: [Claim; 2],
 ) -> impl Stream<Item = Result<Bytes, BoxError>> + Send + 'static {
-    stream::try_unfold((file.boxed(), ticket, slot), |(mut file, ticket, slot)| async move {
+    stream::try_unfold((file.boxed(), ticket, claims), |(mut file, ticket, claims)| async move {
         let Some(next) = ticket.ended().run_until_cancelled(file.next()).await else {
             return Err("the download's token has ended".into());
         };
         let piece = next.transpose().inspect_err(|error| {
             tracing::warn!(%error, "a download ends early: its recording cannot be read");
         })?;
-        Ok(piece.map(|piece| (piece, (file, ticket, slot))))
+        Ok(piece.map(|piece| (piece, (file, ticket, claims))))
     })
 }

@@ -9,6 +9,7 @@ use http::StatusCode;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
+use super::layouts::Layouts;
 use super::problems;
 
 /// Requests that read from storage at once.
@@ -25,15 +26,24 @@ pub(super) struct Limits {
     memory: Quota,
     reads: Semaphore,
     client_reads: Turns,
+    pub(super) layouts: Layouts,
 }
 
-/// `[limits] playlist_memory`: a quarter for cached index files, and the rest for requests.
+/// `[limits] playlist_memory`: a quarter for caches, and the rest for requests.
 #[derive(Clone, Copy)]
 pub(super) struct Memory(pub(super) u64);
 
 impl Memory {
-    pub(super) fn for_caches(self) -> u64 {
+    fn for_caches(self) -> u64 {
         self.0 / 4
+    }
+
+    pub(super) fn for_layouts(self) -> u64 {
+        self.for_caches() / 4
+    }
+
+    pub(super) fn for_indexes(self) -> u64 {
+        self.for_caches() - self.for_layouts()
     }
 
     pub(super) fn for_requests(self) -> Allowance {
@@ -56,21 +66,29 @@ impl Limits {
             memory: Quota::default(),
             reads: Semaphore::new(READS_MAX),
             client_reads: Turns::new(CLIENT_READS_MAX),
+            layouts: Layouts::default(),
         }
     }
 
-    /// The slot of an MP4 file.
-    pub(super) fn download(&self, client: ClientId, slots: Allowance) -> Result<Claim, Problem> {
-        self.downloads.take(client, 1, slots).map_err(|exceeded| match exceeded {
-            Exceeded::Share => over_share(
-                "client_downloads",
-                "this subject or address is downloading too many MP4 files ([limits] \
+    /// The slot of an MP4 file, for which it waits at most `patience`.
+    pub(super) async fn download(
+        &self,
+        client: ClientId,
+        slots: Allowance,
+        patience: Duration,
+    ) -> Result<Claim, Problem> {
+        self.downloads.take_within(client, 1, slots, patience).await.map_err(|exceeded| {
+            match exceeded {
+                Exceeded::Share => over_share(
+                    "client_downloads",
+                    "this subject or address is downloading too many MP4 files ([limits] \
                  client_downloads): let one finish",
-            ),
-            Exceeded::Total => over_total(
-                "downloads",
-                "too many MP4 files are being downloaded ([limits] downloads): try again later",
-            ),
+                ),
+                Exceeded::Total => over_total(
+                    "downloads",
+                    "too many MP4 files are being downloaded ([limits] downloads): try again later",
+                ),
+            }
         })
     }
 

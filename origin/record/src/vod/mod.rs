@@ -4,9 +4,12 @@
 //! `{stream}/-/~PASS/` if the stream needs credentials.
 
 mod download;
+mod layouts;
 mod limits;
 mod playlist;
 mod problems;
+mod progress;
+mod segment;
 mod target;
 
 use crate::config::{Record, RecordLimits};
@@ -19,8 +22,7 @@ use std::collections::HashSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::{Archive, DownloadError, RecordingId, Selection, StorageError, Timeline};
-use axum::body::Body;
+use crate::{Archive, DownloadError, Selection, Timeline};
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
@@ -28,14 +30,13 @@ use axum::{Extension, Router};
 use headwater_access::request::HttpRequest;
 use headwater_access::shares::{Claim, ClientId, Turn};
 use headwater_access::{Action, Protocol, Refusal, Viewer};
-use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use http::request::Parts;
 
 use self::limits::{Limits, Memory};
-use self::problems::{invalid, not_found, not_served, storage_failed};
+use self::problems::{not_found, not_served, storage_failed};
 use self::target::Target;
 use headwater_http::Peer;
-use headwater_http::body_guard::{Guard, guarded};
+use headwater_http::body_guard::Guard;
 use headwater_http::params::{self, PathParam};
 
 pub(crate) fn router() -> Router<Arc<Recordings>> {
@@ -114,43 +115,9 @@ impl<'a> Visit<'a> {
                 .map_err(|refusal| self.refused(&refusal))?;
         }
         match self.target.recording.filter(|_| self.target.file.contains('/')) {
-            Some(recording) => self.segment(&archive, recording).await,
+            Some(recording) => segment::respond(self, &archive, recording).await,
             None => playlist::respond(self, &archive).await,
         }
-    }
-
-    async fn segment(
-        &self,
-        archive: &Archive,
-        recording: RecordingId,
-    ) -> Result<Response, Problem> {
-        let target = &self.target;
-        let (track, name) = target.file.split_once('/').unwrap_or_default();
-        let number =
-            name.strip_suffix(".m4s").or_else(|| name.strip_prefix("init-")?.strip_suffix(".mp4"));
-        if !matches!(track, "video" | "audio")
-            || number.is_none_or(|digits| digits.parse::<u64>().is_err())
-        {
-            return Err(storage_failed(StorageError::NotFound));
-        }
-        let turn = self.limits.turn(self.client).await?;
-        let slot = self.limits.read(&turn).await?;
-        let mut bytes =
-            archive.get(&target.stream, recording, target.file).await.map_err(storage_failed)?;
-        drop(slot);
-        if let Some(ticks) = params::number(self.parts, "ticks", "a whole number")? {
-            bytes =
-                crate::shorten(&bytes, ticks).ok_or_else(|| invalid("this file cannot be cut"))?;
-        }
-        // A shared cache must not answer those without a pass.
-        let cache = if target.pass.is_some() {
-            "max-age=86400, immutable"
-        } else {
-            "private, max-age=86400, immutable"
-        };
-        let headers = [(CONTENT_TYPE, format!("{track}/mp4")), (CACHE_CONTROL, cache.into())];
-        let body = guarded(Body::from(bytes), Held { _turn: turn, _memory: None });
-        Ok((headers, body).into_response())
     }
 
     fn memory(&self) -> Memory {
@@ -166,15 +133,15 @@ impl<'a> Visit<'a> {
     ) -> Result<(Timeline, Claim), Problem> {
         let (memory, config) = (self.memory(), self.context.config());
         let storages: HashSet<_> = config.list::<Record>().iter().map(|rule| &rule.to).collect();
-        archive.limit_cache(memory.for_caches() / storages.len().max(1) as u64);
+        archive.limit_cache(memory.for_indexes() / storages.len().max(1) as u64);
 
         let slot = self.limits.read(turn).await?;
         let (stream, now) = (&self.target.stream, self.context.clock.now());
         let files = archive.select(stream, selection, now, memory.for_requests().share).await;
         let files = files.map_err(|error| match error {
-            DownloadError::TooLong { .. } if self.target.is_download() => problems::not_one_file(
-                "this is too long for one file: ask for parts, with from and to".into(),
-            ),
+            DownloadError::TooLong { minutes_max, .. } if self.target.is_download() => {
+                problems::too_long_for_a_file(minutes_max)
+            }
             other => not_served(other),
         })?;
         drop(slot);

@@ -1,6 +1,7 @@
 //! The playlists of recordings, clips and DVR.
 
-use crate::{Archive, Selection, Timeline, TrackKind};
+use crate::Archive;
+use crate::index::Track;
 use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
 use headwater_http::Problem;
@@ -8,25 +9,22 @@ use http::Method;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 
 use super::problems::{not_made, nothing_stored};
+use super::progress::Progress;
 use super::{Held, Visit, target};
 use headwater_http::body_guard::guarded;
 
-/// A clip that ended this recently may lack its last segment.
-const UPLOAD_DELAY_MICROS: i64 = 15_000_000;
 const PLAYLIST: &str = "application/vnd.apple.mpegurl";
 
 pub(super) async fn respond(visit: &Visit<'_>, archive: &Archive) -> Result<Response, Problem> {
     let target = &visit.target;
     let (selection, query) = target::select(visit.recordings, target, visit.parts)?;
-    let track = match target.file {
+    let track = match target.file.strip_suffix(".m3u8").and_then(Track::parse) {
         _ if target.is_multivariant() => None,
-        "video.m3u8" if target.inward.is_none() => Some(TrackKind::Video),
-        "audio.m3u8" if target.inward.is_none() => Some(TrackKind::Audio),
+        Some(track) if target.inward.is_none() => Some(track),
         _ => return Err(nothing_stored()),
     };
     let folder = folder(visit).await?;
     let turn = visit.limits.turn(visit.client).await?;
-    // Before the index is read: a recording that ends meanwhile has more than was read.
     let progress = Progress::of(visit, selection);
     let (timeline, mut claim) = visit.timeline(archive, selection, &turn).await?;
     let memory = visit.memory();
@@ -34,10 +32,10 @@ pub(super) async fn respond(visit: &Visit<'_>, archive: &Archive) -> Result<Resp
         // For the first playlist too, so that a player is refused at once.
         memory.resize(&mut claim, timeline.memory() + timeline.playlist_bytes_max())?;
         let text = match track {
-            Some(track) => timeline.playlist(track, progress.is_complete(&timeline)),
-            None => {
-                timeline.multivariant(|track| format!("{folder}{}.m3u8?{query}", track.as_str()))
-            }
+            Some(track) => timeline.playlist_of(track, progress.is_complete(&timeline)),
+            None => timeline.multivariant_of(&timeline.tracks(), |track| {
+                format!("{folder}{track}.m3u8?{query}")
+            }),
         };
         drop(timeline);
         let text = text.ok_or_else(nothing_stored)?;
@@ -58,29 +56,4 @@ async fn folder(visit: &Visit<'_>) -> Result<String, Problem> {
     let pass = visit.context.access.start_playback(&visit.viewer).await;
     let pass = pass.map_err(|refusal| visit.refused(&refusal))?;
     Ok(pass.map_or(inward.into(), |pass| format!("{inward}~{pass}/")))
-}
-
-/// Whether a selection may still grow.
-#[derive(Clone, Copy)]
-struct Progress {
-    selection: Selection,
-    is_over: bool,
-}
-
-impl Progress {
-    fn of(visit: &Visit<'_>, selection: Selection) -> Self {
-        let running = visit.recordings.running(&visit.target.stream);
-        let is_over = match selection {
-            Selection::Recording(id) | Selection::Dvr(id, _) => running != Some(id),
-            Selection::Clip(_, to) => {
-                running.is_none()
-                    || visit.context.clock.now().micros_since(to) > UPLOAD_DELAY_MICROS
-            }
-        };
-        Self { selection, is_over }
-    }
-
-    fn is_complete(self, timeline: &Timeline) -> bool {
-        self.is_over || matches!(self.selection, Selection::Clip(_, to) if timeline.reaches(to))
-    }
 }

@@ -32,18 +32,30 @@ pub(super) fn nothing_stored() -> Problem {
     not_found("nothing of this is stored, or not yet")
 }
 
-pub(super) fn not_one_file(detail: String) -> Problem {
+fn not_one_file(detail: String) -> Problem {
     Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "not-one-file", "Cannot be one file", detail)
+}
+
+fn part_length(minutes_max: Option<i64>) -> String {
+    match minutes_max {
+        Some(minutes @ 120..) => format!("of up to {} hours", minutes / 60),
+        Some(minutes @ 1..) => format!("of up to {minutes} minutes"),
+        _ => "that are shorter".into(),
+    }
+}
+
+/// An MP4 file whose index would take more than one client's share of memory.
+pub(super) fn too_long_for_a_file(minutes_max: i64) -> Problem {
+    let length = part_length(Some(minutes_max));
+    not_one_file(format!(
+        "this is too long for one file ([limits] playlist_memory): ask for parts {length}, with from and to"
+    ))
 }
 
 /// A playlist that would take more than one client's share of memory.
 pub(super) fn too_long(minutes_max: Option<i64>) -> Problem {
     metrics::counter!("headwater_access_limited_total", "limit" => "playlist_length").increment(1);
-    let length = match minutes_max {
-        Some(minutes @ 120..) => format!("of up to {} hours", minutes / 60),
-        Some(minutes @ 1..) => format!("of up to {minutes} minutes"),
-        _ => "that are shorter".into(),
-    };
+    let length = part_length(minutes_max);
     let detail = format!(
         "this is too long for one playlist ([limits] playlist_memory): ask for parts {length}, \
          with clip.m3u8?from=TIME&to=TIME or a shorter dvr"
