@@ -355,7 +355,7 @@ impl Node {
                 }
             });
         }
-        shutdown.cancelled().await;
+        shutdown.run_until_cancelled(report_panics(&mut background, &app.health)).await;
         context.closing.cancel();
         Running { app, holder, players, record, tasks, drain, force }.drain().await;
         for capability in &capabilities.all {
@@ -379,6 +379,20 @@ async fn fail_on_removal(cluster: Cluster, health: Health) {
     if cluster.fault().wait_for(|fault| *fault == Some(Fault::Removed)).await.is_ok() {
         health.failed("cluster", "this relay was removed from its cluster: restart it");
     }
+}
+
+/// Marks the node as failed when one of its tasks panics. Never returns.
+async fn report_panics(tasks: &mut JoinSet<()>, health: &Health) {
+    while let Some(ended) = tasks.join_next().await {
+        if let Err(error) = ended {
+            tracing::error!(%error, "a part of the node has stopped: restart it");
+            health.failed(
+                "tasks",
+                "a part of the node has stopped, and the log says why: restart it",
+            );
+        }
+    }
+    std::future::pending().await
 }
 
 /// Runs a listener, and marks it as failed if it ends before the drain.
@@ -526,5 +540,21 @@ fn log_startup(app: &App, addresses: &Addresses, tls: TlsAddresses) {
     }
     if let Some(address) = addresses.rtmp {
         tracing::info!(%address, "rtmp");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_task_that_panics_fails_the_probes_and_one_that_ends_does_not() {
+        let (mut tasks, health) = (JoinSet::new(), Health::default());
+        for panics in [false, true] {
+            tasks.spawn(async move { assert!(!panics) });
+            let watched = tokio::time::timeout(SWEEP_INTERVAL, report_panics(&mut tasks, &health));
+            assert!(watched.await.is_err());
+            assert_eq!([health.alive().is_ok(), health.ready().is_ok()], [!panics; 2]);
+        }
     }
 }
