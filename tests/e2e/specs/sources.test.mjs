@@ -43,6 +43,8 @@ test('streams are pulled and pushed by every protocol, and failures name their c
   const served = `rtmp://127.0.0.1:${await ports()}/live/show`;
   const pulls = {
     rtsp: `rtsp://admin:s3%23cret@${camera}`,
+    g711: `rtsp://admin:s3#cret@${camera.replace('main', 'g711')}`,
+    h265: `rtsp://admin:s3#cret@${camera.replace('main', 'h265')}`,
     srt: `${srt}read:live/show`,
     rtmp: served,
     hls: `${far.url}/hls/live/show/index.m3u8`,
@@ -60,12 +62,13 @@ test('streams are pulled and pushed by every protocol, and failures name their c
   );
   const node = await startNode('sources', {
     env: {
+      PATH: '',
       HEADWATER_PULL: `[${Object.entries(pulls).map(([name, from]) => `{stream="${name}",from="${from}"}`)}]`,
       HEADWATER_PUSH: `[${pushes.map((to) => `{streams="rtsp",to="${to}"}`)}]`,
     },
   });
   t.after(() => Promise.all([show, server, node].map((it) => it.kill())));
-  for (const stream of ['rtsp', 'srt', 'rtmp', 'whep', 'hls']) await assertPlays(node, stream);
+  for (const stream of ['rtsp', 'g711', 'h265', 'srt', 'rtmp', 'whep', 'hls']) await assertPlays(node, stream);
   for (const protocol of ['srt', 'rtmp', 'whip']) await assertPlays(far, `${protocol}/rtsp`);
 
   assert.match((await sourceOf(node, 'password')).problem, /refuses the user or the password/);

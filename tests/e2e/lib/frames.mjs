@@ -1,0 +1,44 @@
+// Compares decoded frames with those that were sent.
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+
+/** Runs ffmpeg or ffprobe without holding up this process's servers. Arguments are separated by spaces. */
+function run(program, args, seconds = 0) {
+  const options = { maxBuffer: 64 << 20, timeout: 60_000 + seconds * 1000, killSignal: 'SIGKILL' };
+  return promisify(execFile)(program, `-hide_banner ${args}`.split(/\s+/), options);
+}
+
+/** The checksums of the decoded video of `input`, which may have options after it, and last `seconds`. */
+export async function pictures(input, seconds = 0) {
+  const { stdout } = await run(
+    'ffmpeg',
+    `-nostdin -v error ${input} -map 0:v:0 -fps_mode passthrough -f framemd5 -`,
+    seconds,
+  );
+  return stdout.match(/(?<=, )[\da-f]{32}$/gm) ?? [];
+}
+
+/** What ffprobe says of the tracks of a file or a URL. */
+export async function tracksOf(input) {
+  return JSON.parse((await run('ffprobe', `-v error -show_streams -of json ${input}`)).stdout).streams;
+}
+
+/** The frequency of the tone in the first seconds of an audio track; 0 for silence. */
+export async function toneOf(input, track = 0) {
+  const filter = 'atrim=0.5:2,aresample=48000,astats=measure_overall=none:measure_perchannel=Zero_crossings_rate';
+  const { stderr } = await run('ffmpeg', `-nostdin -t 3 ${input} -map 0:a:${track} -af ${filter} -f null -`);
+  return Number(/Zero crossings rate: ([\d.]+)/.exec(stderr)[1]) * 24_000;
+}
+
+export async function assertTone(input, hertz, track = 0) {
+  const tone = await toneOf(input, track);
+  assert.ok(Math.abs(tone - hertz) < 20, `${input} has ${tone} Hz, not ${hertz}`);
+}
+
+/** How often `frames` skip some of `sent`, which is sent in a loop. Fails if one was never sent. */
+export function breaksIn(frames, sent, what) {
+  const numbers = frames.map((frame) => sent.indexOf(frame));
+  assert.ok(frames.length > 0 && !numbers.includes(-1), `${what} has frames that were not sent: ${numbers}`);
+  return numbers.filter((number, at) => at > 0 && number !== (numbers[at - 1] + 1) % sent.length).length;
+}

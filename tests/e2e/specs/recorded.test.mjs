@@ -1,0 +1,135 @@
+// What a recording keeps of unusual streams, as browsers play it; and what a rendition keeps of its source.
+import assert from 'node:assert/strict';
+import fs from 'node:fs';
+import { after, before, test } from 'node:test';
+import { publishPattern, useFixture } from '../lib/fixture.mjs';
+import { assertTone, pictures, tracksOf } from '../lib/frames.mjs';
+import { openPlayer, servePlayers } from '../lib/players.mjs';
+import { Program } from '../lib/processes.mjs';
+import { download, ffmpeg, scratchFolder, send } from '../lib/services.mjs';
+import { until } from '../lib/wait.mjs';
+
+const folder = scratchFolder();
+const fixture = useFixture('recorded', {
+  env: {
+    HEADWATER_RECORD: `[{streams="live/*",to="${folder}/stored"},{streams="vp8",to="${folder}/stored"}]`,
+    HEADWATER_RENDITIONS: '[{streams="colours/*",ladder=["90p"],when="always"}]',
+    HEADWATER_INGEST__RECONNECT_WINDOW: '1s',
+  },
+});
+let players;
+before(async () => {
+  players = await servePlayers();
+});
+after(() => players?.stop());
+
+function publish(stream, args) {
+  const to = `-f mpegts srt://127.0.0.1:${fixture.node.ports.srt}?streamid=publish:${stream}`;
+  const words = `-nostdin -loglevel warning -re ${args} ${to}`.split(/\s+/);
+  return fixture.keep(new Program(`recorded-${stream.replace('/', '-')}`, 'ffmpeg', words));
+}
+
+const recordingOf = (stream, fits) =>
+  until(
+    `${stream} is recorded`,
+    async () => (await fixture.node.api(`/api/v1/recordings?stream=${stream}`)).recordings.find(fits),
+    40_000,
+  );
+const lasts = (seconds) => (recording) => Date.parse(recording.end) - Date.parse(recording.start) > seconds * 1000;
+const isFinished = ({ state }) => state === 'finished';
+
+/** Opens `path` in a player, and returns the page and a function that waits until its `<video>` fits. */
+async function play(t, player, path) {
+  const page = await openPlayer(fixture.browser, players, player);
+  t.after(() => page.context().close());
+  await page.evaluate(([name, url]) => window.play(name, url), [player, fixture.node.url + path]);
+  const look = () => {
+    const { currentTime, duration, ended, seeking, error, played } = document.querySelector('video');
+    const seconds = Array.from({ length: played.length }, (_, at) => played.end(at) - played.start(at));
+    return { currentTime, duration, ended, seeking, error: error?.message, played: seconds.reduce((a, b) => a + b, 0) };
+  };
+  const wait = (what, fits) =>
+    until(
+      `${player} ${what}`,
+      async () => {
+        const now = await page.evaluate(look);
+        if (!fits(now)) throw new Error(JSON.stringify(now));
+        return now;
+      },
+      40_000,
+    );
+  return { page, wait };
+}
+
+test('a recording has both languages while its video pauses, plays through that, and seeks as a file', async (t) => {
+  const file = `${folder}/talk.ts`;
+  ffmpeg(`-f lavfi -i testsrc2=s=320x180:r=25:d=12 -f lavfi -i sine=440:d=12 -f lavfi -i sine=880:d=12 -map 0 -map 1 -map 2
+    -vf select=not(between(t\\,2.5\\,8.99)) -fps_mode passthrough -c:v libx264 -preset ultrafast -force_key_frames 1,2,9,10,11
+    -c:a aac -metadata:s:a:0 language=eng -metadata:s:a:1 language=deu ${file}`);
+  publish('live/talk', `-i ${file} -map 0 -c copy -max_interleave_delta 100000 -pes_payload_size 0`);
+
+  // While it grows, a player gets one length of it.
+  const { download: path, playlist } = await recordingOf('live/talk', lasts(1.5));
+  const growing = await fetch(fixture.node.url + path, { headers: { range: 'bytes=0-' } });
+  assert.deepEqual([growing.status, growing.redirected], [206, true]);
+  const early = Buffer.from(await growing.arrayBuffer());
+  await recordingOf('live/talk', (recording) => isFinished(recording) && lasts(11)(recording));
+  assert.deepEqual(await download(growing.url), early);
+  const stale = await fetch(fixture.node.url + path, {
+    headers: { range: 'bytes=9-', 'if-range': growing.headers.get('etag') },
+  });
+  assert.equal(stale.status, 200);
+  fs.writeFileSync(`${folder}/talk.mp4`, Buffer.from(await stale.arrayBuffer()));
+
+  const sent = await pictures(`-i ${file}`);
+  assert.deepEqual(await pictures(`-i ${folder}/talk.mp4 -frames:v ${sent.length - 5}`), sent.slice(0, -5));
+  const [, ...audio] = await tracksOf(`${folder}/talk.mp4`);
+  assert.deepEqual(
+    audio.map(({ tags, nb_frames: count }) => [tags.language, count > 500]),
+    [
+      ['eng', true],
+      ['deu', true],
+    ],
+  );
+  await assertTone(`-ss 4 -i ${folder}/talk.mp4`, 880, 1);
+
+  const hls = await play(t, 'hls.js', playlist);
+  assert.ok((await hls.wait('plays to the end', ({ ended }) => ended)).played > 11, 'it skips the pause');
+  assert.deepEqual(await hls.page.evaluate(() => window.hls.audioTracks.map(({ lang }) => lang)), ['en', 'de']);
+
+  const { page, wait } = await play(t, 'native', path);
+  assert.ok(Math.abs((await wait('begins', ({ currentTime }) => currentTime > 0)).duration - 12) < 0.5);
+  await page.evaluate(() => Object.assign(document.querySelector('video'), { currentTime: 10.5 }));
+  await wait('seeks', ({ ended, played }) => ended && played < 10);
+});
+
+test("a browser's VP8 is recorded with its picture", async (t) => {
+  const publisher = await publishPattern(fixture, 'vp8', { codec: 'VP8', width: '320', height: '180' });
+  await recordingOf('vp8', lasts(5));
+  await send(fixture.node, 'DELETE', '/api/v1/streams/vp8/-/record');
+  const { download: path, playlist } = await recordingOf('vp8', isFinished);
+  await publisher.context().close();
+  assert.ok(new Set(await pictures(`-i ${fixture.node.url}${path}`)).size > 30);
+  const { page, wait } = await play(t, 'hls.js', playlist);
+  await wait('plays', ({ currentTime }) => currentTime > 2);
+  assert.ok((await page.evaluate(() => window.counts().video)) > 10);
+});
+
+test("a rendition has its source's colours and aspect ratio", async () => {
+  const x265 = 'libx265 -x265-params log-level=none:pools=none:bframes=0:open-gop=0';
+  for (const [name, codec, matrix, range] of [
+    ['h264', 'libx264', 'bt2020nc', 'tv'],
+    ['h265', x265, 'bt709', 'pc'],
+  ]) {
+    const picture = '-f lavfi -i testsrc2=s=240x180:r=10,setsar=4/3';
+    const encoder = publish(
+      `colours/${name}`,
+      `${picture} -c:v ${codec} -preset ultrafast -tune zerolatency -g 10 -colorspace ${matrix} -color_range ${range}`,
+    );
+    const url = `${fixture.node.url}/hls/colours/${name}/-/video-90p/index.m3u8`;
+    await until(`${name} has a rendition`, async () => (await download(url)).includes('#EXTINF'), 40_000);
+    const [video] = await tracksOf(url);
+    assert.deepEqual([video.color_space, video.color_range, video.display_aspect_ratio], [matrix, range, '16:9']);
+    await encoder.kill();
+  }
+});

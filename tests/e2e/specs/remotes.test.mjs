@@ -1,0 +1,157 @@
+// Sources and targets that ffmpeg and libsrt provide, for a node that has no ffmpeg. Its recordings show what arrives.
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import fs from 'node:fs';
+import http from 'node:http';
+import { after, before, test } from 'node:test';
+import { assertTone, breaksIn, pictures, toneOf, tracksOf } from '../lib/frames.mjs';
+import { ports, startNode } from '../lib/node.mjs';
+import { Program } from '../lib/processes.mjs';
+import { download, ffmpeg, scratchFolder } from '../lib/services.mjs';
+import { until } from '../lib/wait.mjs';
+
+const folder = scratchFolder();
+const SHOW = `${folder}/show.mp4`;
+const PASSPHRASE = 'passphrase=copper-lantern';
+const fixture = {};
+
+/** Serves the folder with byte ranges. `/moved/NAME` redirects to a playlist in another folder. */
+function serveFile({ url, headers }, response) {
+  if (url.startsWith('/moved/')) return response.writeHead(302, { location: `/${url.slice(7)}/index` }).end();
+  if (!fs.existsSync(folder + url)) return response.writeHead(404).end();
+  const [, first, last] = /(\d+)-(\d+)/.exec(headers.range) ?? [];
+  const bytes = fs.readFileSync(folder + url);
+  return first ? response.writeHead(206).end(bytes.subarray(Number(first), Number(last) + 1)) : response.end(bytes);
+}
+
+before(async () => {
+  ffmpeg(`-f lavfi -i testsrc2=s=320x180:r=25:d=4 -f lavfi -i sine=440:d=4 -f lavfi -i sine=880:d=4 -map 0 -map 1 -map 2
+    -c:v libx264 -preset veryfast -g 25 -b:v 300k -c:a aac -metadata:s:a:0 language=eng -metadata:s:a:1 language=deu ${SHOW}`);
+  fixture.sent = await pictures(`-i ${SHOW}`);
+  fixture.server = http.createServer(serveFile);
+  await once(fixture.server.listen(0, '127.0.0.1'), 'listening');
+  fixture.web = `http://127.0.0.1:${fixture.server.address().port}`;
+});
+after(() => fixture.server?.close().closeAllConnections());
+
+async function start(t, name, { pulls = {}, pushes = [] }) {
+  const node = await startNode(`remotes-${name}`, {
+    env: {
+      PATH: '',
+      HEADWATER_RECORD: `[{streams="**",to="${folder}/recorded"}]`,
+      HEADWATER_PULL: `[${Object.entries(pulls).map(([stream, from]) => `{stream="${stream}",from="${from}"}`)}]`,
+      HEADWATER_PUSH: `[${pushes.map((to) => `{streams="**",to="${to}"}`)}]`,
+    },
+  });
+  t.after(() => node.kill());
+  return node;
+}
+
+function startFfmpeg(t, name, args) {
+  const program = new Program(`remotes-${name}`, 'ffmpeg', `-nostdin -y -loglevel warning ${args}`.split(/\s+/));
+  t.after(() => program.kill());
+  return program;
+}
+
+/** Saves a stream's recording once it is longer than the show, and returns the file. */
+async function recorded(node, stream) {
+  const { download: path } = await until(
+    `${stream} is recorded`,
+    async () => {
+      const [recording] = (await node.api(`/api/v1/recordings?stream=${stream}`)).recordings;
+      if (Date.parse(recording?.end) - Date.parse(recording?.start) > 5500) return recording;
+      throw new Error(JSON.stringify(await node.api('/api/v1/sources')));
+    },
+    40_000,
+  );
+  fs.writeFileSync(`${folder}/${stream}.mp4`, await download(node.url + path));
+  return `${folder}/${stream}.mp4`;
+}
+
+const problemOf = (node, stream) =>
+  until(`${stream} has a problem`, async () => {
+    const { sources } = await node.api('/api/v1/sources');
+    return sources.find((source) => source.stream === stream).problem;
+  });
+
+test('HLS in its usual forms, and MPEG-TS and FLV by HTTP, arrive frame for frame', async (t) => {
+  const [first, hls] = ['-map 0:v -map 0:a:0 -c copy', '-f hls -hls_time 1 -hls_playlist_type vod'];
+  fs.writeFileSync(`${folder}/key`, 'sixteen byte key');
+  fs.writeFileSync(`${folder}/key.txt`, `../key\n${folder}/key\n`);
+  const languages = 'v:0,agroup:a#a:0,agroup:a,language:en,default:yes#a:1,agroup:a,language:de';
+  const forms = {
+    encrypted: `${first} ${hls} -hls_key_info_file ${folder}/key.txt -hls_segment_filename HERE/%d.jpg HERE/index`,
+    ranges: `${first} ${hls} -hls_segment_type fmp4 -hls_flags single_file HERE/index`,
+    languages: `-map 0 -c copy ${hls} -hls_segment_type fmp4 -master_pl_name index -var_stream_map LANGUAGES HERE/%v.m3u8`,
+    unusable: `${first} -map 0:a:1 -c:a:1 dca -strict -2 ${hls} HERE/index`,
+    ts: `${first} -f mpegts HERE/index`,
+    flv: `${first} -f flv HERE/index`,
+  };
+  for (const [name, form] of Object.entries(forms)) {
+    fs.mkdirSync(`${folder}/${name}`);
+    const args = `-v error -i ${SHOW} ${form.replaceAll('HERE', `${folder}/${name}`)}`.split(' ');
+    const words = args.map((word) => (word === 'LANGUAGES' ? languages.replaceAll('#', ' ') : word));
+    assert.equal(await new Program('remotes-packager', 'ffmpeg', words).exited, '0');
+  }
+  const names = Object.keys(forms);
+  const node = await start(t, 'web', {
+    pulls: Object.fromEntries(names.map((it) => [it, `${fixture.web}/moved/${it}`])),
+  });
+  assert.match(await problemOf(node, 'unusable'), /not supported|has not started/);
+  await until('the track that is left out is named', async () => /DTS/.test(await problemOf(node, 'unusable')));
+  for (const name of names) {
+    const file = await recorded(node, name);
+    // The end of a file is the end of a connection, which may cost its last frames.
+    assert.deepEqual(await pictures(`-i ${file} -frames:v 90`), fixture.sent.slice(0, 90), name);
+    await assertTone(`-i ${file}`, 440);
+  }
+  const [, ...audio] = await tracksOf(`${folder}/languages.mp4`);
+  assert.deepEqual(
+    audio.map(({ tags }) => tags.language),
+    ['eng', 'deu'],
+  );
+  await assertTone(`-i ${folder}/languages.mp4`, 880, 1);
+});
+
+test('SRT is pulled as a caller and as a listener, with its languages, and a wrong passphrase is named', async (t) => {
+  const [called, calling, other] = [await ports(), await ports(), await ports()];
+  const send = (name, url) => startFfmpeg(t, name, `-re -stream_loop 9 -i ${SHOW} -map 0 -c copy -f mpegts ${url}`);
+  send('listener', `srt://127.0.0.1:${called}?mode=listener&${PASSPHRASE}&pbkeylen=32`);
+  send('other', `srt://127.0.0.1:${other}?mode=listener&${PASSPHRASE}`);
+  const node = await start(t, 'srt', {
+    pulls: {
+      caller: `srt://127.0.0.1:${called}?streamid=#!::r=show,m=request&${PASSPHRASE}`,
+      listener: `srt://127.0.0.1:${calling}?mode=listener&${PASSPHRASE}`,
+      wrong: `srt://127.0.0.1:${other}?passphrase=another-word`,
+    },
+  });
+  send('caller', `srt://127.0.0.1:${calling}?${PASSPHRASE}&connect_timeout=20000`);
+  for (const name of ['caller', 'listener']) {
+    const file = await recorded(node, name);
+    assert.equal(breaksIn(await pictures(`-i ${file}`), fixture.sent, name), 0);
+    assert.deepEqual(
+      (await tracksOf(file)).slice(1).map(({ tags }) => tags.language),
+      ['eng', 'deu'],
+    );
+  }
+  assert.match(await problemOf(node, 'wrong'), /refuses the passphrase/);
+});
+
+test('targets get every frame, and one by RTMP gets silence for a stream without audio', async (t) => {
+  const [rtmp, srt] = [`rtmp://127.0.0.1:${await ports()}/live/key`, `srt://127.0.0.1:${await ports()}?${PASSPHRASE}`];
+  const targets = [
+    startFfmpeg(t, 'rtmp-target', `-listen 1 -i ${rtmp} -t 4 -c copy ${folder}/rtmp.mkv`),
+    startFfmpeg(t, 'srt-target', `-i ${srt}&mode=listener -t 4 -c copy ${folder}/srt.mkv`),
+  ];
+  const node = await start(t, 'push', { pushes: [rtmp, srt] });
+  startFfmpeg(
+    t,
+    'mute',
+    `-re -stream_loop 9 -i ${SHOW} -map 0:v -c copy -f flv rtmp://127.0.0.1:${node.ports.rtmp}/live/mute`,
+  );
+  await until('the targets have four seconds', () => targets.every(({ ended }) => ended === '0'), 35_000);
+  for (const name of ['rtmp', 'srt']) {
+    assert.equal(breaksIn(await pictures(`-i ${folder}/${name}.mkv -frames:v 75`), fixture.sent, name), 0);
+  }
+  assert.equal(await toneOf(`-i ${folder}/rtmp.mkv`), 0);
+});
