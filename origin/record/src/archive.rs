@@ -29,6 +29,7 @@ use crate::timeline::{Selection, Timeline};
 const REQUESTS_MAX: usize = 16;
 /// Viewers who poll a playlist share a listing for this long.
 const LISTING_CACHE: Duration = Duration::from_millis(500);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(8);
 /// A damaged file is logged once in this time, and so many files at most.
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 const REPORTS_MAX: usize = 100;
@@ -113,6 +114,12 @@ impl Archive {
 
     async fn folders(&self, parent: Path) -> Result<Vec<Path>, StorageError> {
         Ok(self.store.list_with_delimiter(Some(&parent)).await?.common_prefixes)
+    }
+
+    /// Whether the storage answers, in less time than an upload may take.
+    pub(crate) async fn check(&self) -> Result<(), StorageError> {
+        let listed = tokio::time::timeout(CHECK_TIMEOUT, self.folders(Path::default())).await;
+        listed.map_err(|_| StorageError::Failed(storage::NO_ANSWER.into()))?.map(drop)
     }
 
     /// The streams that have recordings.

@@ -55,7 +55,7 @@ impl Timeline {
             let of_kind = tracks.iter().filter(|track| track.kind() == kind);
             of_kind.flat_map(|track| self.entries(*track)).map(bitrate).max().unwrap_or(0)
         };
-        let mut out = format!("#EXTM3U\n#EXT-X-VERSION:9\n{}", self.start_tag());
+        let mut out = String::from("#EXTM3U\n#EXT-X-VERSION:9\n");
         let (mut codecs, mut group) = (vec![leader.codecs.as_str()], "");
         for audio in formats.iter().filter(|it| it.track == TrackKind::Audio && formats.len() > 1) {
             let (track, default) = (audio.id(), if group.is_empty() { "YES" } else { "NO" });
@@ -84,6 +84,7 @@ impl Timeline {
     }
 
     /// A clip starts within its first segment. A recording that still runs starts at its beginning.
+    /// Only for media playlists: in a multivariant one, the tag makes ffmpeg read every track twice.
     fn start_tag(&self) -> String {
         let Some(first) = self.slots.first().map(|it| &it.leader.segment) else {
             return String::new();

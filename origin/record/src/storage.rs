@@ -14,6 +14,8 @@ use object_store::local::LocalFileSystem;
 use object_store::prefix::PrefixStore;
 use object_store::{ObjectStore, RetryConfig};
 
+pub(crate) use self::failure::NO_ANSWER;
+
 const SCHEMES: [&str; 3] = ["s3", "gs", "az"];
 
 /// Why the storage has failed.
@@ -29,7 +31,7 @@ pub enum StorageError {
 
 impl From<object_store::Error> for StorageError {
     fn from(error: object_store::Error) -> Self {
-        Self::Failed(failure::in_words(&error.to_string()))
+        Self::Failed(failure::in_words(&error))
     }
 }
 

@@ -170,10 +170,13 @@ fn mediamtx(key: &Key, action: &str) -> String {
     key.sign(json!({ "mediamtx_permissions": [{ "action": action, "path": STREAM }] }))
 }
 
-/// Whether the rest of a chunked response arrives.
+/// Whether the rest of a response arrives.
 async fn is_completed(mut socket: TcpStream) -> bool {
     let mut rest = Vec::new();
-    socket.read_to_end(&mut rest).await.is_ok() && rest.ends_with(b"\r\n0\r\n\r\n")
+    let has_ended = socket.read_to_end(&mut rest).await.is_ok();
+    let body = rest.windows(4).position(|end| end == b"\r\n\r\n").unwrap() + 4;
+    let length = format!("content-length: {}\r\n", rest.len() - body);
+    has_ended && str::from_utf8(&rest[..body]).unwrap().contains(&length)
 }
 
 #[tokio::test(flavor = "multi_thread")]

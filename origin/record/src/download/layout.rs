@@ -116,7 +116,8 @@ impl Layout {
 /// Whether the track that begins with `first` can be one of a file.
 fn check(timeline: &Timeline, first: &Entry) -> Result<(), String> {
     let first = &first.format;
-    for Entry { format, segment, .. } in timeline.entries(first.id()) {
+    for slot in &timeline.slots {
+        let Some(Entry { format, .. }) = timeline.entry(slot, first.id()) else { continue };
         // Keyframes carry their own parameter sets, so the video's size may change.
         let is_alike = format.codecs.get(..4) == first.codecs.get(..4)
             && (first.track == TrackKind::Video
@@ -124,7 +125,8 @@ fn check(timeline: &Timeline, first: &Entry) -> Result<(), String> {
         if !format.keys.is_empty() {
             return Err("an encrypted recording plays only by HLS".into());
         } else if !is_alike {
-            let (track, date) = (first.id(), WallTime(segment.date).to_rfc3339_millis());
+            let (track, date) =
+                (first.id(), WallTime(slot.leader.segment.date).to_rfc3339_millis());
             return Err(format!(
                 "the {track} format changes at {date}: ask for the parts before and after"
             ));

@@ -88,7 +88,13 @@ impl Archives {
     pub(crate) async fn streams(&self) -> Result<Vec<StreamName>, StorageError> {
         let mut streams = Vec::new();
         for rule in self.rules() {
-            streams.extend(self.streams_of(&rule).await?);
+            let named = |error| {
+                StorageError::Failed(format!("{}: {error}", rule.to.as_deref().unwrap_or_default()))
+            };
+            let reached =
+                async { self.open(rule.to.as_deref().unwrap_or_default())?.check().await };
+            reached.await.map_err(named)?;
+            streams.extend(self.streams_of(&rule).await.map_err(named)?);
         }
         Ok(streams)
     }

@@ -1,5 +1,7 @@
 //! Puts a storage's failures into words.
 
+use std::error::Error;
+
 const MESSAGE_CHARS_MAX: usize = 400;
 
 /// Signs in the client's text, most of them S3's error codes, and what they mean.
@@ -17,11 +19,30 @@ const CAUSES: [(&str, &str); 9] = [
     ("PermanentRedirect", WRONG_REGION),
     ("incorrectly configured region", WRONG_REGION),
 ];
+/// The same for failures before any answer of a storage.
+const NETWORK_CAUSES: [(&str, &str); 9] = [
+    ("Connection refused", "nothing listens at the storage's address (Connection refused)"),
+    ("dns error", "the storage's host name has no address"),
+    ("unreachable", "there is no route to the storage"),
+    ("timed out", NO_ANSWER),
+    ("corrupt message", "the storage does not speak TLS at this port: check the endpoint's scheme"),
+    (
+        "invalid peer certificate",
+        "the storage's certificate is not trusted by this machine, or is for another name",
+    ),
+    ("HTTP request to an HTTPS", "the storage needs TLS: start the endpoint with https://"),
+    ("<html", NO_STORAGE),
+    ("<HTML", NO_STORAGE),
+];
+pub(crate) const NO_ANSWER: &str = "the storage does not answer";
+const NO_STORAGE: &str =
+    "the endpoint answers with a web page: check its port, and any proxy before it";
 const WRONG_REGION: &str =
     "the bucket is in another region: name that in `options`, as in \"region=eu-west-1\"";
 
-/// `text` is the client's. The result has no credentials.
-pub(super) fn in_words(text: &str) -> String {
+/// The result has no credentials.
+pub(super) fn in_words(error: &object_store::Error) -> String {
+    let text = error.to_string();
     let region = text
         .split_once("<Region>")
         .and_then(|(_, rest)| rest.split_once('<'))
@@ -35,6 +56,12 @@ pub(super) fn in_words(text: &str) -> String {
     }
     if let Some((sign, cause)) = CAUSES.iter().find(|(sign, _)| text.contains(sign)) {
         return if sign.contains(' ') { (*cause).into() } else { format!("{cause} ({sign})") };
+    }
+    let chain: String = std::iter::successors(Some(error as &dyn Error), |error| (*error).source())
+        .map(ToString::to_string)
+        .collect();
+    if let Some((_, cause)) = NETWORK_CAUSES.iter().find(|(sign, _)| chain.contains(sign)) {
+        return (*cause).into();
     }
     // A URL's query may have a signature.
     let words = text
@@ -56,8 +83,12 @@ mod tests {
         let endpoint = format!("http://{}", listener.local_addr().unwrap());
         let bucket = axum::Router::new().fallback(async move || (status, body).into_response());
         tokio::spawn(axum::serve(listener, bucket).into_future());
+        told_of(&endpoint).await
+    }
+
+    async fn told_of(endpoint: &str) -> String {
         let options = [
-            ("endpoint", &*endpoint),
+            ("endpoint", endpoint),
             ("access_key_id", "AKIAEXAMPLE"),
             ("secret_access_key", "secret"),
         ];
@@ -65,6 +96,17 @@ mod tests {
             Archive::open("s3://shows", &options.map(|(name, value)| (name.into(), value.into())))
                 .unwrap();
         archive.streams().await.unwrap_err().to_string()
+    }
+
+    #[tokio::test]
+    async fn an_endpoint_that_is_no_storage_is_named() {
+        let unused = tokio::net::TcpSocket::new_v4().unwrap();
+        unused.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        let address = unused.local_addr().unwrap();
+        assert!(told_of(&format!("http://{address}")).await.starts_with("nothing listens"));
+        tokio::spawn(axum::serve(unused.listen(8).unwrap(), axum::Router::new()).into_future());
+        assert!(told_of(&format!("https://{address}")).await.contains("does not speak TLS"));
+        assert!(told(StatusCode::NOT_FOUND, "<html>Welcome</html>").await.contains("a web page"));
     }
 
     #[tokio::test]

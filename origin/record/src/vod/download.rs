@@ -35,7 +35,10 @@ pub(super) async fn respond(visit: &Visit<'_>, archive: Arc<Archive>) -> Result<
     let header = |name| visit.parts.headers.get(name).and_then(|value| value.to_str().ok());
     let (stream, mut wanted) = (&visit.target.stream, header(RANGE));
     let (selection, _) = target::select(visit.recordings, &visit.target, visit.parts)?;
-    let until = params::number(visit.parts, UNTIL, "a whole number")?;
+    let (versions, this) = (&visit.limits.versions, (visit.client, stream.clone(), selection));
+    let resumes = wanted.is_some_and(|range| !range.starts_with("bytes=0-"));
+    let until = params::number(visit.parts, UNTIL, "a whole number")?
+        .or_else(|| versions.of(&this).filter(|_| resumes));
     let slots = Allowance {
         total: visit.context.startup.section::<RecordLimits>().downloads.into(),
         share: visit.context.config().section::<RecordLimits>().client_downloads.into(),
@@ -46,9 +49,13 @@ pub(super) async fn respond(visit: &Visit<'_>, archive: Arc<Archive>) -> Result<
     let (mut timeline, mut memory) = visit.timeline(&archive, selection, &turn).await?;
     until.into_iter().for_each(|date| timeline.end_after(date));
     let last = timeline.settled().last().ok_or_else(nothing_stored)?.leader.segment.date;
-    if until.is_none() && !progress.is_complete(&timeline) {
+    let grows = until.is_none() && !progress.is_complete(&timeline);
+    if until.is_none() && !resumes && visit.parts.method != Method::HEAD {
+        versions.begin(this, grows.then_some(last));
+    }
+    if grows {
         // Each length of a growing file has other bytes, so a player gets an address for one.
-        if wanted.is_some_and(|range| range.starts_with("bytes=0-")) {
+        if wanted.is_some() && !resumes {
             let query =
                 visit.parts.uri.query().map(|query| format!("{query}&")).unwrap_or_default();
             let location = format!("{}?{query}{UNTIL}={last}", visit.target.file);
@@ -56,6 +63,7 @@ pub(super) async fn respond(visit: &Visit<'_>, archive: Arc<Archive>) -> Result<
                 ([(CACHE_CONTROL, "no-store")], Redirect::temporary(&location)).into_response()
             );
         }
+        timeline.end_after(last);
         wanted = wanted.filter(|_| header(IF_RANGE).is_some());
     }
     // `HEAD` must not take one of the token's sessions.

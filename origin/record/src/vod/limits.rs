@@ -11,6 +11,7 @@ use tokio::time::timeout;
 
 use super::layouts::Layouts;
 use super::problems;
+use super::versions::Versions;
 
 /// Requests that read from storage at once.
 const READS_MAX: usize = 128;
@@ -27,6 +28,7 @@ pub(super) struct Limits {
     reads: Semaphore,
     client_reads: Turns,
     pub(super) layouts: Layouts,
+    pub(super) versions: Versions,
 }
 
 /// `[limits] playlist_memory`: a quarter for caches, and the rest for requests.
@@ -67,6 +69,7 @@ impl Limits {
             reads: Semaphore::new(READS_MAX),
             client_reads: Turns::new(CLIENT_READS_MAX),
             layouts: Layouts::default(),
+            versions: Versions::default(),
         }
     }
 

@@ -11,6 +11,7 @@ mod problems;
 mod progress;
 mod segment;
 mod target;
+mod versions;
 
 use crate::config::{Record, RecordLimits};
 use crate::recordings::Recordings;
