@@ -38,6 +38,14 @@ pub(super) fn stream_not_found(target: &Target) -> Problem {
     Problem::new(StatusCode::NOT_FOUND, "stream-not-found", "Stream not found", why).retry_after(2)
 }
 
+pub(super) fn source_not_started(target: &Target) -> Problem {
+    let why = format!(
+        "the source of {} has not started; /api/v1/sources tells an operator why",
+        target.stream
+    );
+    Problem::new(StatusCode::NOT_FOUND, "stream-not-found", "Stream not found", why).retry_after(2)
+}
+
 pub(super) fn media_not_found(what: &str) -> Problem {
     let why = format!("the {what} has expired or never existed; reload the playlist");
     Problem::new(StatusCode::NOT_FOUND, "media-not-found", "Media not found", why)

@@ -14,13 +14,18 @@ use crate::packager::{Rendition, StreamRenditions};
 /// After this much media and as much elapsed time, stop waiting for a track that was announced but
 /// never arrived. Both are needed: a pulled stream arrives with a backlog, audio before video.
 const SETTLED_MICROS: i64 = 3_000_000;
+/// A camera's first segment ends with its second keyframe, and those may be ten seconds apart.
+const ON_DEMAND_WAITS: u32 = 3;
 const SETTLED: Duration = Duration::from_micros(SETTLED_MICROS.unsigned_abs());
 
-/// How much longer than usual a player waits for a stream that has been dormant: for a whole segment.
-pub(super) fn wake_time(stream: &StreamRenditions) -> Duration {
+/// How much longer than usual a player waits for a whole segment of a stream that has been dormant, or
+/// that it has started by waiting `on_demand`.
+pub(super) fn wake_time(stream: &StreamRenditions, on_demand: Duration) -> Duration {
     let has_segment = |one: &Arc<Rendition>| one.version().snapshot().has_whole_segment();
-    if stream.age() < SETTLED || stream.list().iter().any(has_segment) {
+    if stream.list().iter().any(has_segment) {
         return Duration::ZERO;
+    } else if stream.age() < SETTLED || !on_demand.is_zero() {
+        return ON_DEMAND_WAITS * on_demand;
     }
     let tracks = stream.broadcast().tracks();
     let target = tracks.iter().find_map(|track| track.newest()?.header().target_duration_s);

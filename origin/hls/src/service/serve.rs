@@ -20,7 +20,7 @@ use super::counters::Counters;
 use super::demand::{AudioCodec, Demand};
 use super::errors::{
     bad_path, bad_request, key_unavailable, media_not_found, not_in_hls, nothing_to_list,
-    stream_not_found, stream_pending, too_far, wait_failed,
+    source_not_started, stream_not_found, stream_pending, too_far, wait_failed,
 };
 use super::observer::RequestObserver;
 use super::path::{PathError, Query, Resource, Route, Target};
@@ -312,7 +312,9 @@ impl HlsService {
             let is_starting = !on_demand.is_zero() && (has_ended || stream.is_err());
             let is_arriving = has_ended && self.demand.is_coming(&target.stream);
             if !is_arriving && (!is_starting || left.is_zero()) {
-                return stream;
+                return stream.map_err(|problem| {
+                    if is_starting { source_not_started(target) } else { problem }
+                });
             }
             if left.is_zero()
                 || self.waiting.is_closed()
@@ -402,8 +404,9 @@ impl HlsService {
     ) -> Result<Vec<Labelled>, Problem> {
         let wanted = self.wanted(stream);
         renditions::request(stream, None, backlog);
+        let on_demand = self.demand.start(stream.broadcast().name());
         let (watch, patience) =
-            (vec![stream.changes()], self.options.ready_timeout + wake_time(stream));
+            (vec![stream.changes()], self.options.ready_timeout + wake_time(stream, on_demand));
         let waited = wait_until(&self.waiting, watch, |changes| {
             let list = stream.list();
             // The first receiver watches the list; the others watch one rendition each.

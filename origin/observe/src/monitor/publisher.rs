@@ -151,7 +151,10 @@ impl PublisherHealth {
 fn findings(sample: Sample, is_frozen: bool, drift: Option<f64>) -> [Option<String>; KINDS.len()] {
     let seconds = |ms: i64| ms.abs() as f64 / 1_000.0;
     [
-        is_frozen.then(|| "the publisher is connected, but sends nothing: check the encoder, its source, its uplink and any firewall".into()),
+        is_frozen.then(|| match sample.media_ms {
+            Some(_) => "the publisher is connected, but sends nothing: check the encoder, its source, its uplink and any firewall".into(),
+            None => "the publisher is connected, but sends nothing, or has yet to send its first keyframe".into(),
+        }),
         drift.filter(|drift| drift.abs() > DRIFT_MAX).map(|drift| match drift < 0.0 {
             true => format!(
                 "the stream arrives {:.0} % slower than real time, so players stall: the encoder or its uplink is overloaded; \
