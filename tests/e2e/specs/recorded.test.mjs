@@ -4,15 +4,18 @@ import fs from 'node:fs';
 import { after, before, test } from 'node:test';
 import { publishPattern, useFixture } from '../lib/fixture.mjs';
 import { assertTone, pictures, tracksOf } from '../lib/frames.mjs';
+import { ports } from '../lib/node.mjs';
 import { openPlayer, servePlayers } from '../lib/players.mjs';
 import { Program } from '../lib/processes.mjs';
 import { download, ffmpeg, scratchFolder, send } from '../lib/services.mjs';
 import { until } from '../lib/wait.mjs';
 
 const folder = scratchFolder();
+const TARGET = `rtmp://127.0.0.1:${await ports()}/live/key`;
 const fixture = useFixture('recorded', {
   env: {
     HEADWATER_RECORD: `[{streams="live/*",to="${folder}/stored"},{streams="vp8",to="${folder}/stored"}]`,
+    HEADWATER_PUSH: `[{streams="vp8",to="${TARGET}"}]`,
     HEADWATER_RENDITIONS: '[{streams="colours/*",ladder=["90p"],when="always"}]',
     HEADWATER_INGEST__RECONNECT_WINDOW: '1s',
   },
@@ -75,6 +78,9 @@ test('a recording has both languages while its video pauses, plays through that,
   const early = Buffer.from(await growing.arrayBuffer());
   await recordingOf('live/talk', (recording) => isFinished(recording) && lasts(11)(recording));
   assert.deepEqual(await download(growing.url), early);
+  const resumed = await fetch(fixture.node.url + path, { headers: { range: 'bytes=9-' } });
+  assert.deepEqual(Buffer.from(await resumed.arrayBuffer()), early.subarray(9));
+  await download(fixture.node.url + path);
   const stale = await fetch(fixture.node.url + path, {
     headers: { range: 'bytes=9-', 'if-range': growing.headers.get('etag') },
   });
@@ -93,6 +99,7 @@ test('a recording has both languages while its video pauses, plays through that,
   );
   await assertTone(`-ss 4 -i ${folder}/talk.mp4`, 880, 1);
 
+  assert.equal((await tracksOf(fixture.node.url + playlist)).length, 3);
   const hls = await play(t, 'hls.js', playlist);
   assert.ok((await hls.wait('plays to the end', ({ ended }) => ended)).played > 11, 'it skips the pause');
   assert.deepEqual(await hls.page.evaluate(() => window.hls.audioTracks.map(({ lang }) => lang)), ['en', 'de']);
@@ -103,11 +110,18 @@ test('a recording has both languages while its video pauses, plays through that,
   await wait('seeks', ({ ended, played }) => ended && played < 10);
 });
 
-test("a browser's VP8 is recorded with its picture", async (t) => {
+test("a browser's VP8 is recorded with its picture, and pushed as H.264 and AAC", async (t) => {
+  const args = `-nostdin -loglevel warning -listen 1 -i ${TARGET} -t 2 -c copy ${folder}/pushed.mkv`;
+  const target = fixture.keep(new Program('recorded-target', 'ffmpeg', args.split(' ')));
   const publisher = await publishPattern(fixture, 'vp8', { codec: 'VP8', width: '320', height: '180' });
   await recordingOf('vp8', lasts(5));
   await send(fixture.node, 'DELETE', '/api/v1/streams/vp8/-/record');
   const { download: path, playlist } = await recordingOf('vp8', isFinished);
+  await until('the target has two seconds', () => target.ended === '0');
+  assert.deepEqual((await tracksOf(`${folder}/pushed.mkv`)).map(({ codec_name: codec }) => codec).sort(), [
+    'aac',
+    'h264',
+  ]);
   await publisher.context().close();
   assert.ok(new Set(await pictures(`-i ${fixture.node.url}${path}`)).size > 30);
   const { page, wait } = await play(t, 'hls.js', playlist);
@@ -129,7 +143,8 @@ test("a rendition has its source's colours and aspect ratio", async () => {
     const url = `${fixture.node.url}/hls/colours/${name}/-/video-90p/index.m3u8`;
     await until(`${name} has a rendition`, async () => (await download(url)).includes('#EXTINF'), 40_000);
     const [video] = await tracksOf(url);
-    assert.deepEqual([video.color_space, video.color_range, video.display_aspect_ratio], [matrix, range, '16:9']);
+    const aspect = video.display_aspect_ratio?.split(':') ?? [video.width, video.height];
+    assert.deepEqual([video.color_space, video.color_range, aspect[0] / aspect[1]], [matrix, range, 16 / 9]);
     await encoder.kill();
   }
 });

@@ -155,3 +155,37 @@ test('targets get every frame, and one by RTMP gets silence for a stream without
   }
   assert.equal(await toneOf(`-i ${folder}/rtmp.mkv`), 0);
 });
+
+test('a target that freezes is noticed, and told apart from another at its host', async (t) => {
+  const far = await startNode('remotes-frozen');
+  t.after(() => far.kill());
+  const node = await start(t, 'freeze', {
+    pushes: ['one', 'two'].map((key) => `rtmp://127.0.0.1:${far.ports.rtmp}/live/${key}`),
+  });
+  startFfmpeg(t, 'show', `-re -stream_loop 19 -i ${SHOW} -c copy -f flv rtmp://127.0.0.1:${node.ports.rtmp}/live/show`);
+  await Promise.all([far.live('live/one'), far.live('live/two')]);
+  far.program.child.kill('SIGSTOP');
+  await until(
+    'it is noticed',
+    async () => /takes nothing/.test(JSON.stringify(await node.api('/api/v1/sources'))),
+    60_000,
+  );
+  assert.deepEqual(
+    (await node.api('/api/v1/sources')).sources.map(({ section }) => section),
+    [1, 2],
+  );
+});
+
+test('the first viewer of a source on demand waits for keyframes that are four seconds apart', async (t) => {
+  ffmpeg(
+    `-f lavfi -i testsrc2=s=160x90:r=10:d=20 -c:v libx264 -preset ultrafast -g 40 -f hls -hls_time 4 -hls_list_size 0 ${folder}/slow.m3u8`,
+  );
+  const pull = (stream) => `{stream="${stream}",from="${fixture.web}/${stream}.m3u8",when="watched"}`;
+  const node = await startNode('remotes-watched', { env: { HEADWATER_PULL: `[${pull('slow')},${pull('absent')}]` } });
+  t.after(() => node.kill());
+  const [slow, absent] = await Promise.all(
+    ['slow', 'absent'].map((name) => fetch(`${node.url}/hls/${name}/index.m3u8`)),
+  );
+  assert.deepEqual([slow.status, absent.status], [200, 404]);
+  assert.match(await absent.text(), /source of absent has not started/);
+});

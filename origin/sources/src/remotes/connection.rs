@@ -59,6 +59,8 @@ pub(super) struct SourceView {
     stream: String,
     #[schemars(extend("enum" = ["pull", "push"]))]
     direction: &'static str,
+    /// Which `[[pull]]` or `[[push]]` of the configuration it is, counted from 1.
+    section: usize,
     /// Without credentials, path and query.
     url: String,
     #[schemars(extend("enum" = ["idle", "connecting", "connected", "failed"]))]
@@ -139,7 +141,11 @@ impl Connection {
     }
 
     /// `missing` tells which of a pulled stream's tracks are not playing.
-    pub(super) fn describe(&self, missing: impl FnOnce() -> Vec<String>) -> SourceView {
+    pub(super) fn describe(
+        &self,
+        section: usize,
+        missing: impl FnOnce() -> Vec<String>,
+    ) -> SourceView {
         let (state, failure) = {
             let status = self.status.lock();
             (status.state, status.failure.clone())
@@ -154,6 +160,7 @@ impl Connection {
         SourceView {
             stream: self.remote.stream.to_string(),
             direction: self.direction(),
+            section,
             url: self.remote.url.to_string(),
             state: match state {
                 State::Idle => "idle",

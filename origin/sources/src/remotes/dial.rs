@@ -60,6 +60,9 @@ pub(super) async fn connect(
         .await
         .map_err(|_| anyhow!(NO_ANSWER))??;
     tcp.set_nodelay(true)?;
+    // Our own buffer would hide for minutes that the other side takes nothing.
+    #[cfg(target_os = "linux")]
+    socket2::SockRef::from(&tcp).set_tcp_user_timeout(Some(TIMEOUT))?;
     let peer = tcp.peer_addr()?;
     if !has_tls {
         return Ok((Box::new(tcp), peer));
@@ -67,7 +70,13 @@ pub(super) async fn connect(
     let name = ServerName::try_from(host(url).to_owned()).map_err(|_| anyhow!(NO_ADDRESS))?;
     let handshake = TlsConnector::from(Arc::new(tls_config(fingerprint).await?)).connect(name, tcp);
     let tls = timeout(TIMEOUT, handshake).await;
-    let tls = tls.map_err(|_| anyhow!("the TLS handshake gets no answer: check the port"))??;
+    let tls = tls.map_err(|_| anyhow!("the TLS handshake gets no answer: check the port"))?;
+    let tls = tls.map_err(|error| match error.kind() {
+        ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => {
+            anyhow!("the server hangs up at the TLS handshake: check the port and the scheme")
+        }
+        _ => error.into(),
+    })?;
     Ok((Box::new(tls), peer))
 }
 
@@ -95,7 +104,7 @@ fn network_failure(error: &(dyn Error + 'static)) -> Option<String> {
         ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable => {
             "there is no route to this host: check the address, and that it is switched on"
         }
-        ErrorKind::TimedOut => NO_ANSWER,
+        ErrorKind::TimedOut => "the other side takes nothing: it is frozen, or the link is down",
         ErrorKind::AddrInUse => "another program has this port",
         ErrorKind::AddrNotAvailable => "this machine does not have the address to listen on",
         ErrorKind::ConnectionReset

@@ -234,8 +234,21 @@ impl Sources {
     }
 
     async fn list(self: Arc<Self>, _: Call) -> Result<Json<SourceList>, Problem> {
+        let config = self.context.config();
         let describe = |connection: &Arc<Connection>| {
-            connection.describe(|| self.missing_tracks(&connection.remote.stream))
+            let Remote { stream, direction, url, .. } = &connection.remote;
+            let is_target = |rule: &Push| {
+                matches_any(&rule.streams, stream)
+                    && rule.to.as_ref().is_some_and(|to| to.for_stream(stream) == *url)
+            };
+            let at = match direction {
+                Direction::Push => config.list::<Push>().iter().position(is_target),
+                Direction::Pull(_) => config
+                    .list::<Pull>()
+                    .iter()
+                    .position(|rule| rule.stream.as_ref() == Some(stream)),
+            };
+            connection.describe(at.unwrap_or(0) + 1, || self.missing_tracks(stream))
         };
         Ok(Json(SourceList { sources: self.connections.lock().iter().map(describe).collect() }))
     }

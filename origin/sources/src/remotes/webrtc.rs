@@ -13,7 +13,7 @@ use headwater_sfu::{Client, PublisherSink as _};
 use headwater_tls::HttpsClient;
 use headwater_whip::WhipSink;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, LOCATION};
-use http::{Method, Request, Response};
+use http::{Method, Request, Response, StatusCode};
 use tokio::time::timeout;
 use url::Url;
 
@@ -100,7 +100,17 @@ async fn connect(
             Client::offer(local_address(&url).await?, sends, sources.context.clock.now()).await?;
         let mut resource = Resource { http, authorization, url: None };
         let response = resource.create(url.clone(), offer.into()).await?;
-        web::check_status(response.status(), "the stream")?;
+        match response.status() {
+            status @ (StatusCode::BAD_REQUEST | StatusCode::NOT_ACCEPTABLE) => {
+                bail!(
+                    "the server refuses the offer ({status}): it may need other codecs than H.264 and Opus"
+                )
+            }
+            status @ StatusCode::NOT_FOUND if sends => {
+                bail!("the server has no WHIP at this URL ({status})")
+            }
+            status => web::check_status(status, "the stream")?,
+        }
         let answer = String::from_utf8_lossy(response.body()).into_owned();
         client.connect(&answer).await?;
         Ok((client, answer, resource))

@@ -358,6 +358,40 @@ async fn aac_may_have_empty_frames() {
 }
 
 #[tokio::test]
+async fn aac_may_be_described_without_its_configuration_or_with_a_wrong_one() {
+    let packets = |number, packets: &mut _| {
+        add_audio(number, packets, (97, 1_024), &[&[0, 16, 0, 32], SILENCE].concat())
+    };
+    for audio in
+        [AAC.replace("1408", ""), AAC.replace("1408", "1190"), AAC.replace("a=fmtp", "a=other")]
+    {
+        let frames =
+            expect_audio(Camera { packets, ..described(format!("{VIDEO}{audio}")) }, 16_000).await;
+        assert!(frames.iter().all(|frame| frame.payload == SILENCE));
+    }
+}
+
+#[tokio::test]
+async fn h265_may_have_no_idr_frames_and_be_joined_between_keyframes() {
+    /// Of x265, for 64 x 64 pixels.
+    const SETS: [&[u8]; 3] = [
+        b"\x40\x01\x0c\x01\xff\xff\x01\x60\x00\x00\x03\x00\x90\x00\x00\x03\x00\x00\x03\x00\x1e\x92\x80\x90",
+        b"\x42\x01\x01\x01\x60\x00\x00\x03\x00\x90\x00\x00\x03\x00\x00\x03\x00\x1e\xa0\x20\
+            \x81\x05\x96\x4a\x92\x4c\xaf\x01\x68\x08\x00\x00\x03\x00\x08\x00\x00\x03\x00\xc8\x40",
+        b"\x44\x01\xc1\x72\xb4\x22\x40",
+    ];
+    let packets = |number: u32, packets: &mut Vec<Packet>| {
+        let [cra, trailing] = [b"\x2a\x01\xac\x28", b"\x02\x01\xd0\x09"]
+            .map(|header| [header, &slice(number)[4..60]].concat());
+        let keyframe = SETS.iter().map(|set| set.to_vec()).chain([cra]).collect();
+        repack(packets, if number % GOP == 5 { keyframe } else { vec![trailing] });
+    };
+    let (puller, _) = pull(Camera { packets, ..described(VIDEO.replace("H264", "H265")) }).await;
+    let frames = puller.frames(&TrackName::video(), 2 * GOP as usize).await;
+    assert!((0..).zip(frames).all(|(at, frame)| frame.keyframe == (at % GOP == 0)));
+}
+
+#[tokio::test]
 async fn latm_may_have_a_configuration_that_ends_early_or_with_an_extension() {
     for config in ["40002810", "40002810adca00"] {
         let audio = "m=audio 0 RTP/AVP 97\r\na=rtpmap:97 MP4A-LATM/16000\r\na=control:2\r\n";

@@ -57,6 +57,7 @@ async fn a_port_that_is_closed_or_has_another_protocol_is_named() {
         ("rtsps", &web, "does not speak TLS"),
         ("https", &web, "does not speak TLS"),
         ("http", &camera, "does not speak HTTP"),
+        ("whep", &web, "may need other codecs"),
     ])
     .await;
 }
