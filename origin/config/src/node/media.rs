@@ -78,7 +78,7 @@ section! {
         /// "openh264", which is built in, or one of ffmpeg's H.264 encoders, such as "libx264",
         /// "h264_nvenc" or "h264_vaapi".
         encoder: EncoderName = EncoderName::built_in();
-        /// The ffmpeg program, for its encoders and for sources other than ordinary H.264.
+        /// The ffmpeg program, for its encoders and for video other than ordinary H.264 and VP8.
         ffmpeg: PathBuf = VideoOptions::default().ffmpeg;
     }
 }
