@@ -23,6 +23,15 @@ section! {
 }
 
 section! {
+    /// What sources may take.
+    SourceLimits ["limits"] {
+        /// With more sources than this that are pulled "always", those that nobody uses are dormant: each
+        /// keeps one keyframe interval of media, and its first HLS viewer waits for a segment.
+        awake_sources: u32 = 8, in (0, 100_000);
+    }
+}
+
+section! {
     /// Publishes a camera or another server's stream; repeat the section for more. One of the origins
     /// that have the section connects.
     Pull ["pull"] {
@@ -96,11 +105,15 @@ fn check_fingerprint(text: Option<&str>) -> Result<(), String> {
 }
 
 /// This capability's part of the configuration.
-pub const SCHEMA: Schema =
-    Schema { add, check, reloaded: &["ingest.backup_after", "ingest.hand_back"] };
+pub const SCHEMA: Schema = Schema {
+    add,
+    check,
+    reloaded: &["ingest.backup_after", "ingest.hand_back", "limits.awake_sources"],
+};
 
 fn add(config: &mut Tree) {
     config.add_section(Backups::default());
+    config.add_section(SourceLimits::default());
     config.add_list(Vec::<Pull>::new());
     config.add_list(Vec::<Push>::new());
 }

@@ -63,6 +63,7 @@ test('streams are pulled and pushed by every protocol, and failures name their c
   const node = await startNode('sources', {
     env: {
       PATH: '',
+      HEADWATER_LIMITS__AWAKE_SOURCES: '0',
       HEADWATER_PULL: `[${Object.entries(pulls).map(([name, from]) => `{stream="${name}",from="${from}"}`)}]`,
       HEADWATER_PUSH: `[${pushes.map((to) => `{streams="rtsp",to="${to}"}`)}]`,
     },

@@ -1,12 +1,14 @@
-//! Lets a stream that is pulled all the time become dormant while nobody uses it.
+//! Lets a stream that is pulled all the time become dormant while nobody uses it, if there are many.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::time::Duration;
 
+use headwater_config::{Tree, When};
 use headwater_media::Broadcast;
 use tokio::time::Instant;
 
 use super::{Connection, Sources, State};
+use crate::config::{Pull, SourceLimits};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Longer than an HLS player goes without a request.
@@ -19,6 +21,11 @@ impl Drop for Resting {
     fn drop(&mut self) {
         self.0.set_dormant(false);
     }
+}
+
+fn has_many(config: &Tree) -> bool {
+    let count = config.list::<Pull>().iter().filter(|rule| rule.when == When::Always).count();
+    count > config.section::<SourceLimits>().awake_sources as usize
 }
 
 /// Runs beside one connection to the source, and never returns.
@@ -36,7 +43,8 @@ pub(super) async fn follow_use(sources: &Sources, connection: &Connection) {
         if let Some(Resting(broadcast)) = &resting {
             let mut last_use = connection.last_use.lock();
             *last_use = broadcast.take_use().then(Instant::now).or(*last_use);
-            broadcast.set_dormant(last_use.is_none_or(|at| at.elapsed() > LINGER));
+            let is_unused = last_use.is_none_or(|at| at.elapsed() > LINGER);
+            broadcast.set_dormant(is_unused && has_many(&sources.context.config()));
         }
     }
 }

@@ -452,9 +452,15 @@ async fn rtsps_trusts_a_self_signed_certificate_only_by_its_fingerprint() {
 }
 
 #[tokio::test]
-async fn an_unwatched_camera_keeps_one_keyframes_worth_and_a_watched_one_all() {
-    let (puller, _) = pull(Camera::default()).await;
+async fn beyond_the_limit_an_unwatched_camera_keeps_one_keyframes_worth_and_a_watched_one_all() {
+    let from = format!("from = 'rtsp://{}/main'", Camera::default().listen().await.address);
+    let puller = Puller::with(&from).await;
     let video = || puller.broadcast()?.track(&TrackName::video());
+    puller.until(|_| video().is_some_and(|video| video.window().len() > 2)).await;
+    puller.node.reload(
+        &*puller.sources,
+        &format!("[limits]\nawake_sources = 0\n[[pull]]\nstream = 'cam'\n{from}"),
+    );
     puller
         .until(|_| {
             video().is_some_and(|video| video.summaries().len() > 3 && video.window().len() == 1)
