@@ -1,5 +1,5 @@
 //! Segments that stand in where a track has none, since players would skip the other tracks too: a
-//! still picture, or silence. They are made on request, from what their query says.
+//! still frame, or silence. They are made on request, from what their query says.
 
 use bytes::Bytes;
 use headwater_media::codec::silence::Silence;

@@ -1,7 +1,7 @@
 //! Follows a stream's renditions, and spools each segment once it is complete.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
-pub(crate) mod picture;
+pub(crate) mod stand_in;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use headwater_media::{BroadcastState, GroupSeq, MediaTime, WallTime};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-use self::picture::Picture;
+use self::stand_in::StandIn;
 use crate::index::{Format, Segment, Track};
 use crate::spool::SpoolWriter;
 
@@ -67,8 +67,8 @@ pub async fn record(
     writer: &SpoolWriter,
     mut span: watch::Receiver<Span>,
 ) {
-    let (mut picture, mut spooled) =
-        (Picture::default(), BTreeMap::<Track, (GroupSeq, Instant)>::new());
+    let (mut stand_in, mut spooled) =
+        (StandIn::default(), BTreeMap::<Track, (GroupSeq, Instant)>::new());
     // Where the tracks that are waited for have got to, and when that last changed.
     let (mut progress, mut progressed) = (Vec::new(), Instant::now());
     loop {
@@ -76,11 +76,11 @@ pub async fn record(
         let (mut changes, mut awaited) = (vec![stream.changes()], Vec::new());
         let has_ended = stream.broadcast().state() == BroadcastState::Ended;
         stream.broadcast().note_use();
-        picture.request(
+        stand_in.request(
             stream,
             spooled.get(&Track::VIDEO).map_or(Duration::MAX, |(_, at)| at.elapsed()),
         );
-        for (track, renditions) in tracks(stream, &picture) {
+        for (track, renditions) in tracks(stream, &stand_in) {
             changes.extend(renditions.iter().map(|rendition| rendition.changes()));
             let versions: Vec<_> = renditions.iter().map(|rendition| rendition.version()).collect();
             let mut segments = BTreeMap::new();
@@ -130,13 +130,13 @@ pub async fn record(
 }
 
 /// The tracks to record, video first, each with the renditions that may have its segments.
-fn tracks(stream: &StreamRenditions, picture: &Picture) -> Vec<(Track, Vec<Arc<Rendition>>)> {
+fn tracks(stream: &StreamRenditions, stand_in: &StandIn) -> Vec<(Track, Vec<Arc<Rendition>>)> {
     let audio = |rendition: &Arc<Rendition>| {
         let track =
             Track::parse(rendition.name().as_str()).filter(|track| *track != Track::VIDEO)?;
         Some((track, vec![Arc::clone(rendition)]))
     };
-    let mut tracks = vec![(Track::VIDEO, picture.renditions(stream))];
+    let mut tracks = vec![(Track::VIDEO, stand_in.renditions(stream))];
     tracks.extend(stream.list().iter().filter_map(audio));
     tracks
 }

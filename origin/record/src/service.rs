@@ -9,7 +9,7 @@ use headwater_context::{Capability, Context};
 use headwater_http::api::Api;
 use headwater_media::StreamName;
 
-use crate::recorder::picture;
+use crate::recorder::stand_in;
 use crate::recordings::{RecordingStatus, Recordings};
 use crate::{api, vod};
 
@@ -43,8 +43,8 @@ impl Capability for RecordService {
 
     fn warnings(&self, stream: &StreamName) -> Vec<String> {
         let recorded = self.0.running(stream).and_then(|_| self.0.context.packager.get(stream));
-        let picture = recorded.and_then(|renditions| picture::warning(&renditions));
-        self.0.check(stream).err().iter().map(ToString::to_string).chain(picture).collect()
+        let no_video = recorded.and_then(|renditions| stand_in::warning(&renditions));
+        self.0.check(stream).err().iter().map(ToString::to_string).chain(no_video).collect()
     }
 
     async fn finish(&self) {

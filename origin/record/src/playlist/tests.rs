@@ -87,7 +87,7 @@ fn a_still_stands_in_for_paused_video_from_its_last_frame_to_its_next_keyframe()
 }
 
 #[test]
-fn audio_before_the_first_video_gets_its_picture_unless_it_is_one_stray_segment() {
+fn audio_before_the_first_video_gets_its_still_unless_it_is_one_stray_segment() {
     let late = timeline(whole(), &[2], &[0, 1, 2, 3]);
     let stills = ["0.m4s?still=2&at=0&ticks=90000", "1.m4s?still=2&at=90000&ticks=90000"];
     assert_eq!(listed(&late, "video", true), [stills[0], stills[1], "2.m4s"]);

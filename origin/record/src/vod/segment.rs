@@ -32,7 +32,7 @@ pub(super) async fn respond(
     };
     let query = |key: &str| params::query(visit.parts, key);
     let bytes = if query("at").is_some() {
-        let unfit = || invalid("no picture or silence can be made from this query");
+        let unfit = || invalid("no still frame or silence can be made from this query");
         let filler = Filler::parse(query).ok_or_else(unfit)?;
         let model = match filler.model() {
             Some(seq) => get(&track.segment_file(seq)).await?,

@@ -12,7 +12,7 @@ use headwater_media::{PlannedRendition, RenditionRequest, TrackName};
 const BACKLOG_MAX: Duration = Duration::from_secs(10);
 
 /// The rendition that stands in for a stream's video, or why none can. `None` if none is needed.
-fn stand_in(stream: &StreamRenditions) -> Option<Result<PlannedRendition, &'static str>> {
+fn plan(stream: &StreamRenditions) -> Option<Result<PlannedRendition, &'static str>> {
     stream.get(TrackName::video().as_str())?.version().snapshot().unsupported.as_ref()?;
     let plans = stream.broadcast().renditions();
     let unplanned = "no rendition is planned; set `[transcode] repair`";
@@ -21,26 +21,24 @@ fn stand_in(stream: &StreamRenditions) -> Option<Result<PlannedRendition, &'stat
     Some(plans.iter().find(|plan| plan.problem.is_none()).cloned().ok_or_else(cause))
 }
 
-/// Says why a recording of the stream gets no picture, if so.
+/// Says why a recording of the stream gets no video, if so.
 pub(crate) fn warning(stream: &StreamRenditions) -> Option<String> {
-    let cause = stand_in(stream)?.err()?;
-    Some(format!(
-        "the recording has no picture, since the video cannot be transcoded to H.264: {cause}"
-    ))
+    let cause = plan(stream)?.err()?;
+    Some(format!("the recording has no video, since that cannot be transcoded to H.264: {cause}"))
 }
 
 /// The renditions that have been asked for.
 #[derive(Default)]
-pub(super) struct Picture {
+pub(super) struct StandIn {
     wanted: Option<TrackName>,
     /// The one before, which has the video up to a change of its size.
     earlier: Option<TrackName>,
 }
 
-impl Picture {
+impl StandIn {
     /// Keeps the stand-in running, with at most `backlog` of the past if it has to start.
     pub(super) fn request(&mut self, stream: &StreamRenditions, backlog: Duration) {
-        let Some(Ok(PlannedRendition { name, .. })) = stand_in(stream) else { return };
+        let Some(Ok(PlannedRendition { name, .. })) = plan(stream) else { return };
         if self.wanted.as_ref() != Some(&name) {
             self.earlier = self.wanted.replace(name.clone());
         }
