@@ -32,7 +32,8 @@ pub use fragment::empty_fragment;
 pub use fragment::{Fragment, decode_time, fragment};
 pub use init::init_section;
 pub use movie::Movie;
-pub use movie_index::MovieIndex;
+#[doc(hidden)]
+pub use movie_index::{HeadPiece, MovieIndex, TableId};
 pub use sample_table::SampleTable;
 pub use samples::Samples;
 

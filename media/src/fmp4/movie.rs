@@ -37,6 +37,6 @@ impl Movie {
     /// The file's last bytes, for a movie that ends at `end`. `None` without samples, or if an init section is damaged.
     #[must_use]
     pub fn finish(self, end: MediaTime) -> Option<Bytes> {
-        Some(self.index.into_movie_box(end, false)?.concat().into())
+        self.index.into_bytes(end)
     }
 }

@@ -17,16 +17,50 @@ const MEDIA_HEADER_BYTES: u64 = 16;
 const NORMAL_RATE: u32 = 0x1_0000;
 /// Track flags of `tkhd`: in the movie, but not played unless it is chosen.
 const NOT_ENABLED: u8 = 2;
+/// The sample tables of one track.
+const TABLES: usize = 6;
 
-/// Consecutive bytes, so that large tables are not copied.
-type Pieces = Vec<Bytes>;
+/// One sample table of one track.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct TableId(usize);
 
-/// The tracks of an MP4 file, and where their samples are.
-#[derive(Default)]
+impl TableId {
+    /// Its place in what [`MovieIndex::take_rows`] returns.
+    #[must_use]
+    pub fn index(self) -> usize {
+        self.0
+    }
+
+    /// Its `rows` as they stand in a file whose payloads follow `head_bytes`.
+    #[must_use]
+    pub fn placed(self, rows: Bytes, head_bytes: u64) -> Bytes {
+        if self.0 % TABLES != TABLES - 1 {
+            return rows;
+        }
+        let positions = rows.as_chunks().0.iter().map(|row| u64::from_be_bytes(*row));
+        positions.flat_map(|position| (head_bytes + position).to_be_bytes()).collect()
+    }
+}
+
+/// Consecutive bytes of a file's head.
+#[derive(Clone, Debug)]
+pub enum HeadPiece {
+    /// These.
+    Bytes(Bytes),
+    /// All rows that were taken of a table, and their size.
+    Rows(TableId, u64),
+}
+
+type Pieces = Vec<HeadPiece>;
+
+/// The tracks of an MP4 file, and where their samples are. Once its rows are taken it is small, and a
+/// clone makes the same rows from the same segments.
+#[derive(Clone, Default)]
 pub struct MovieIndex {
     tracks: Vec<MovieTrack>,
 }
 
+#[derive(Clone)]
 struct MovieTrack {
     init: Bytes,
     rate: ClockRate,
@@ -39,17 +73,50 @@ struct MovieTrack {
     durations: Runs,
     compositions: Runs,
     has_negative_composition: bool,
-    sizes: Vec<u8>,
-    /// The numbers of the keyframes; `None` while all samples are.
-    keyframes: Option<Vec<u8>>,
-    /// Position and sample count.
-    chunks: Vec<(u64, u32)>,
+    sizes: Rows,
+    /// The numbers of the keyframes; empty while all samples are.
+    keyframes: Rows,
+    has_delta_frames: bool,
+    /// A row for each chunk whose count of samples differs from `last_chunk_samples`.
+    chunk_samples: Rows,
+    last_chunk_samples: Option<u32>,
+    positions: Rows,
+}
+
+/// The rows of a table.
+#[derive(Clone)]
+struct Rows {
+    id: TableId,
+    taken_bytes: u64,
+    pending: Vec<u8>,
+}
+
+impl Rows {
+    fn put(&mut self, fields: impl IntoIterator<Item = u32>) {
+        fields.into_iter().for_each(|field| self.pending.put_u32(field));
+    }
+
+    fn bytes(&self) -> u64 {
+        self.taken_bytes + self.pending.len() as u64
+    }
+
+    fn take(&mut self) -> Bytes {
+        self.taken_bytes = self.bytes();
+        std::mem::take(&mut self.pending).into_boxed_slice().into()
+    }
+
+    /// A box of the `fields`, the count of rows, and the rows.
+    fn into_table(self, kind: &[u8; 4], fields: &[u8], row_bytes: u64) -> Pieces {
+        let count = (self.bytes() / row_bytes) as u32;
+        let header = piece([fields, &count.to_be_bytes()].concat());
+        boxed(kind, vec![header, HeadPiece::Rows(self.id, self.taken_bytes), piece(self.pending)])
+    }
 }
 
 /// Rows of a count and a value.
-#[derive(Default)]
+#[derive(Clone)]
 struct Runs {
-    rows: Vec<u8>,
+    rows: Rows,
     open: Option<(u32, u32)>,
 }
 
@@ -66,18 +133,17 @@ impl Runs {
 
     fn close(&mut self) {
         if let Some((count, value)) = self.open.take() {
-            self.rows.put_u32(count);
-            self.rows.put_u32(value);
+            self.rows.put([count, value]);
         }
     }
 
     fn is_all_zero(&self) -> bool {
-        self.rows.is_empty() && self.open.is_none_or(|(_, value)| value == 0)
+        self.rows.bytes() == 0 && self.open.is_none_or(|(_, value)| value == 0)
     }
 
     fn into_table(mut self, kind: &[u8; 4], version: u8) -> Pieces {
         self.close();
-        table(kind, version, 8, self.rows)
+        self.rows.into_table(kind, &[version, 0, 0, 0], 8)
     }
 }
 
@@ -99,6 +165,10 @@ impl MovieIndex {
         rate: ClockRate,
         language: Option<&Language>,
     ) -> usize {
+        let first = self.tracks.len() * TABLES;
+        let rows = |at| Rows { id: TableId(first + at), taken_bytes: 0, pending: Vec::new() };
+        let [durations, compositions, sizes, keyframes, chunk_samples, positions] =
+            std::array::from_fn(rows);
         self.tracks.push(MovieTrack {
             init,
             rate,
@@ -106,12 +176,15 @@ impl MovieIndex {
             span: (0, 0),
             count: 0,
             last_duration: None,
-            durations: Runs::default(),
-            compositions: Runs::default(),
+            durations: Runs { rows: durations, open: None },
+            compositions: Runs { rows: compositions, open: None },
             has_negative_composition: false,
-            sizes: Vec::new(),
-            keyframes: None,
-            chunks: Vec::new(),
+            sizes,
+            keyframes,
+            has_delta_frames: false,
+            chunk_samples,
+            last_chunk_samples: None,
+            positions,
         });
         self.tracks.len() - 1
     }
@@ -123,29 +196,34 @@ impl MovieIndex {
         }
     }
 
-    /// The bytes that it takes.
-    #[must_use]
-    pub fn memory(&self) -> u64 {
-        let of_track = |track: &MovieTrack| {
-            let tables = [&track.durations.rows, &track.compositions.rows, &track.sizes];
-            let tables = tables.into_iter().chain(&track.keyframes).map(Vec::capacity);
-            tables.sum::<usize>() + track.chunks.capacity() * size_of::<(u64, u32)>()
-        };
-        self.tracks.iter().map(of_track).sum::<usize>() as u64
+    /// Removes the rows that each table has gained since the last call.
+    pub fn take_rows(&mut self) -> Vec<Bytes> {
+        self.tracks.iter_mut().flat_map(MovieTrack::tables).map(Rows::take).collect()
     }
 
-    /// All of the file before its `media_bytes` of payloads, from which the positions count. `None`
-    /// without samples, or if an init section is damaged.
+    /// All of the file before its `media_bytes` of payloads, from which the positions count. Call
+    /// [`Self::take_rows`] first. `None` without samples, or if an init section is damaged.
     #[must_use]
-    pub fn into_head(self, end: MediaTime, media_bytes: u64) -> Option<Vec<Bytes>> {
-        let mut head = vec![Bytes::from_static(FILE_TYPE)];
-        head.extend(self.into_movie_box(end, true)?);
+    pub fn into_head(self, end: MediaTime, media_bytes: u64) -> Option<Vec<HeadPiece>> {
+        let mut head = vec![piece(FILE_TYPE)];
+        head.extend(self.into_movie_box(end)?);
         let size = (MEDIA_HEADER_BYTES + media_bytes).to_be_bytes();
-        head.push([b"\0\0\0\x01mdat", &size[..]].concat().into());
+        head.push(piece([b"\0\0\0\x01mdat", &size[..]].concat()));
         Some(head)
     }
 
-    pub(super) fn into_movie_box(mut self, end: MediaTime, is_first: bool) -> Option<Pieces> {
+    /// The `moov` of an index whose rows were never taken.
+    pub(super) fn into_bytes(self, end: MediaTime) -> Option<Bytes> {
+        let mut all = Vec::new();
+        for piece in self.into_movie_box(end)? {
+            if let HeadPiece::Bytes(bytes) = piece {
+                all.put(bytes);
+            }
+        }
+        Some(all.into())
+    }
+
+    fn into_movie_box(mut self, end: MediaTime) -> Option<Pieces> {
         let end = end.to_rate(ClockRate::VIDEO).ticks();
         let next_id = self.tracks.len() as u32 + 1;
         self.tracks.retain(|track| track.count > 0);
@@ -153,25 +231,23 @@ impl MovieIndex {
         header.get_mut(96..100)?.copy_from_slice(&next_id.to_be_bytes());
         let mut body = header_box(b"mvhd", &header, &[ClockRate::VIDEO.hz()], end)?;
         let audio_tracks = self.tracks.iter().filter(|track| track.is_audio()).count();
-        let (mut is_default, mut offset_tables) = (true, Vec::new());
+        let mut is_default = true;
         for (id, track) in (1..).zip(self.tracks) {
             let is_alternative = audio_tracks > 1 && track.is_audio();
             let alternative = is_alternative.then(|| std::mem::take(&mut is_default));
-            let positions: Vec<_> = track.chunks.iter().map(|(position, _)| *position).collect();
             body.extend(track.into_box(Placement { id, end, alternative })?);
-            offset_tables.push((body.len() - 1, positions));
-        }
-        let head_bytes = FILE_TYPE.len() as u64 + 8 + length(&body) + MEDIA_HEADER_BYTES;
-        let base = if is_first { head_bytes } else { 0 };
-        for (at, positions) in offset_tables {
-            let rows = positions.iter().flat_map(|position| (base + position).to_be_bytes());
-            body[at] = rows.collect();
         }
         Some(boxed(b"moov", body))
     }
 }
 
 impl MovieTrack {
+    /// In the order of their ids.
+    fn tables(&mut self) -> [&mut Rows; TABLES] {
+        let Self { durations, compositions, sizes, keyframes, chunk_samples, positions, .. } = self;
+        [&mut durations.rows, &mut compositions.rows, sizes, keyframes, chunk_samples, positions]
+    }
+
     fn is_audio(&self) -> bool {
         find(&self.init, &[b"moov", b"trak", b"mdia", b"minf", b"smhd"]).is_some()
     }
@@ -187,18 +263,23 @@ impl MovieTrack {
             None => self.span = (start, start),
         }
         self.span.1 += table.duration();
-        self.chunks.push((position, table.samples.len() as u32));
+        self.positions.pending.put_u64(position);
+        let (chunk, samples) = ((self.positions.bytes() / 8) as u32, table.samples.len() as u32);
+        if self.last_chunk_samples.replace(samples) != Some(samples) {
+            self.chunk_samples.put([chunk, samples, 1]);
+        }
         for sample in &table.samples {
             if let Some(duration) = self.last_duration.replace(sample.duration) {
                 self.durations.push(duration);
             }
             self.compositions.push(sample.composition.cast_unsigned());
             self.has_negative_composition |= sample.composition < 0;
-            self.sizes.put_u32(sample.size);
-            match (&mut self.keyframes, sample.flags == FLAGS_SYNC) {
-                (Some(keyframes), true) => keyframes.put_u32(self.count + 1),
-                (None, false) => {
-                    self.keyframes = Some((1..=self.count).flat_map(u32::to_be_bytes).collect());
+            self.sizes.put([sample.size]);
+            match (self.has_delta_frames, sample.flags == FLAGS_SYNC) {
+                (true, true) => self.keyframes.put([self.count + 1]),
+                (false, false) => {
+                    self.has_delta_frames = true;
+                    self.keyframes.put(1..=self.count);
                 }
                 _ => {}
             }
@@ -206,7 +287,7 @@ impl MovieTrack {
         }
     }
 
-    /// The `trak` box, whose last piece stands in for the chunks' positions.
+    /// The `trak` box.
     fn into_box(self, Placement { id, end, alternative }: Placement) -> Option<Pieces> {
         let init = self.init.clone();
         let track = find(&init, &[b"moov", b"trak"])?;
@@ -240,12 +321,14 @@ impl MovieTrack {
         let late = MediaTime::new(self.span.0, self.rate).to_rate(ClockRate::VIDEO);
         let late = late.ticks().clamp(0, end.max(0));
         let wait = (late > 0).then_some([late, -1]);
-        let (is_wide, mut rows) = (needs_64_bits(end), Vec::new());
+        let is_wide = needs_64_bits(end);
+        let mut rows = vec![is_wide.into(), 0, 0, 0];
+        rows.put_u32(1 + u32::from(wait.is_some()));
         for edit in wait.into_iter().chain([[end - late, (-self.span.0).max(0)]]) {
             edit.into_iter().for_each(|time| put_time(&mut rows, time, is_wide));
             rows.put_u32(NORMAL_RATE);
         }
-        boxed(b"edts", table(b"elst", is_wide.into(), if is_wide { 20 } else { 12 }, rows))
+        boxed(b"edts", copied(b"elst", &rows))
     }
 
     fn into_sample_tables(mut self, descriptions: &[u8]) -> Pieces {
@@ -257,43 +340,32 @@ impl MovieTrack {
                 self.compositions.into_table(b"ctts", self.has_negative_composition.into()),
             );
         }
-        body.extend(self.keyframes.into_iter().flat_map(|rows| table(b"stss", 0, 4, rows)));
-        let (mut counts, mut last) = (Vec::new(), None);
-        for (number, (_, count)) in (1..).zip(&self.chunks) {
-            if last.replace(count) != Some(count) {
-                [number, *count, 1].into_iter().for_each(|field| counts.put_u32(field));
-            }
+        if self.has_delta_frames {
+            body.extend(self.keyframes.into_table(b"stss", &[0; 4], 4));
         }
-        body.extend(table(b"stsc", 0, 12, counts));
-        let sizes_header = [0, 0, self.count].map(u32::to_be_bytes).concat();
-        body.extend(boxed(b"stsz", vec![sizes_header.into(), shrunk(self.sizes)]));
-        body.extend(table(b"co64", 0, 8, vec![0; 8 * self.chunks.len()]));
+        body.extend(self.chunk_samples.into_table(b"stsc", &[0; 4], 12));
+        body.extend(self.sizes.into_table(b"stsz", &[0; 8], 4));
+        body.extend(self.positions.into_table(b"co64", &[0; 4], 8));
         boxed(b"stbl", body)
     }
 }
 
-fn length(pieces: &[Bytes]) -> u64 {
-    pieces.iter().map(|piece| piece.len() as u64).sum()
-}
-
-fn shrunk(bytes: Vec<u8>) -> Bytes {
-    bytes.into_boxed_slice().into()
+fn piece(bytes: impl Into<Bytes>) -> HeadPiece {
+    HeadPiece::Bytes(bytes.into())
 }
 
 fn boxed(kind: &[u8; 4], mut body: Pieces) -> Pieces {
-    let size = u32::try_from(8 + length(&body)).unwrap_or(0);
-    body.insert(0, [size.to_be_bytes(), *kind].concat().into());
+    let lengths = body.iter().map(|piece| match piece {
+        HeadPiece::Bytes(bytes) => bytes.len() as u64,
+        HeadPiece::Rows(_, bytes) => *bytes,
+    });
+    let size = u32::try_from(8 + lengths.sum::<u64>()).unwrap_or(0);
+    body.insert(0, piece([size.to_be_bytes(), *kind].concat()));
     body
 }
 
 fn copied(kind: &[u8; 4], body: &[u8]) -> Pieces {
-    boxed(kind, vec![Bytes::copy_from_slice(body)])
-}
-
-/// A full box with a count and rows.
-fn table(kind: &[u8; 4], version: u8, row_bytes: usize, rows: Vec<u8>) -> Pieces {
-    let header = [[version, 0, 0, 0], ((rows.len() / row_bytes) as u32).to_be_bytes()].concat();
-    boxed(kind, vec![header.into(), shrunk(rows)])
+    boxed(kind, vec![piece(body.to_vec())])
 }
 
 /// Some players read the 32 bits as signed, which last for 6.6 hours of video.
@@ -315,5 +387,5 @@ fn header_box(kind: &[u8; 4], template: &[u8], fields: &[u32], duration: i64) ->
     fields.iter().for_each(|field| body.put_u32(*field));
     put_time(&mut body, duration, is_wide);
     body.put_slice(template.get(16 + 4 * fields.len()..)?);
-    Some(boxed(kind, vec![body.into()]))
+    Some(copied(kind, &body))
 }

@@ -23,7 +23,8 @@ use headwater_live::streams::Streams;
 use headwater_media::Broadcast;
 use headwater_relay::pulls::Pulls;
 use headwater_transcode::audio::AudioBridges;
-use http::Request;
+use http::request::Builder;
+use http::{Request, Response};
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -110,17 +111,20 @@ impl TestNode {
         (self.context.streams.publish(&session.info().stream, &session).await.unwrap(), session)
     }
 
+    /// The answer to any request.
+    pub async fn respond(&self, peer: &str, request: Builder, body: &str) -> Response<Body> {
+        let peer = Peer(peer.parse::<SocketAddr>().unwrap());
+        let request = request.header("host", "localhost").extension(peer);
+        let request = request.body(Body::from(body.to_owned())).unwrap();
+        self.router.clone().oneshot(request).await.unwrap()
+    }
+
     /// The status and the JSON of the answer to a request such as `GET /api/v1/sources`.
     pub async fn send(&self, peer: &str, request: &str, body: &str) -> (u16, Value) {
         let (method, path) = request.split_once(' ').unwrap();
-        let request = Request::builder()
-            .method(method)
-            .uri(path)
-            .header("host", "localhost")
-            .header("content-type", "application/json")
-            .extension(Peer(peer.parse::<SocketAddr>().unwrap()));
-        let request = request.body(Body::from(body.to_owned())).unwrap();
-        let response = self.router.clone().oneshot(request).await.unwrap();
+        let request =
+            Request::builder().method(method).uri(path).header("content-type", "application/json");
+        let response = self.respond(peer, request, body).await;
         let status = response.status().as_u16();
         let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
         (status, serde_json::from_slice(&body).unwrap_or_default())

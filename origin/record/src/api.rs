@@ -1,8 +1,10 @@
 //! `/api/v1/recordings` and `/api/v1/streams/{stream}/-/record`.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use futures_util::future::join_all;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use headwater_http::api::{Api, Call, Json, Parameter};
 use headwater_http::{Problem, errors};
@@ -11,14 +13,13 @@ use http::{Method, StatusCode};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::recordings::{Command, Recordings};
+use crate::archive::REQUESTS_MAX;
+use crate::recordings::{Archives, Command, Recordings};
 use crate::{Archive, RecordingId, StorageError};
 
 const STREAM: Parameter<String> = Parameter::new("stream", "Only the recordings of this stream");
 const LIMIT: Parameter<usize> = Parameter::new("limit", "The most to return; by default 100");
 const LIMIT_DEFAULT: usize = 100;
-/// Concurrent requests to the storage.
-const REQUESTS_MAX: usize = 16;
 
 pub(crate) fn add(recordings: Arc<Recordings>, api: &mut Api) {
     const RECORD: &str = "/api/v1/streams/{stream}/-/record";
@@ -48,6 +49,8 @@ struct RecordingList {
     recordings: Vec<RecordingView>,
     /// The count before the limit is applied.
     total: usize,
+    /// For each storage that fails, its location and the cause. Its recordings may be missing here.
+    problems: Vec<String>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -82,48 +85,78 @@ struct RecordingChange {
     playlist: String,
 }
 
-type Stored = (StreamName, RecordingId, Arc<Archive>);
+/// A recording, with its storage's location.
+type Stored = (StreamName, RecordingId, Arc<Archive>, String);
 
-fn unavailable(error: StorageError) -> Problem {
-    let status = StatusCode::SERVICE_UNAVAILABLE;
-    Problem::new(status, "storage-unavailable", "Storage unavailable", error.to_string())
-        .retry_after(2)
-}
-
+/// A storage that fails costs only its own recordings. If all fail, so does the list.
 async fn list(recordings: Arc<Recordings>, call: Call) -> Result<Json<RecordingList>, Problem> {
-    let limit = call.query(&LIMIT)?.unwrap_or(LIMIT_DEFAULT);
-    let streams = match call.query_stream(&STREAM)? {
-        Some(stream) => vec![stream],
-        None => recordings.archives.streams().await.map_err(unavailable)?,
+    let (limit, only) = (call.query(&LIMIT)?.unwrap_or(LIMIT_DEFAULT), call.query_stream(&STREAM)?);
+    let locations = match &only {
+        Some(stream) => {
+            recordings.archives.rule(stream).and_then(|rule| rule.to).into_iter().collect()
+        }
+        None => recordings.archives.locations(),
     };
-    let of_streams = stream::iter(streams).map(|stream| stored(&recordings, stream));
-    let mut all = of_streams.buffered(REQUESTS_MAX).try_concat().await.map_err(unavailable)?;
-    all.sort_by_key(|(_, id, _)| Reverse(*id));
-    let total = all.len();
-    let newest = all.into_iter().take(limit);
+    let (mut all, mut failures) = (Vec::new(), BTreeMap::new());
+    let listings = locations.iter().map(|to| stored_in(&recordings.archives, to, only.clone()));
+    for (to, listed) in locations.iter().zip(join_all(listings).await) {
+        match listed {
+            Ok(stored) => all.extend(stored),
+            Err(error) => drop(failures.insert(to, error)),
+        }
+    }
+    all.sort_by_key(|(_, id, ..)| Reverse(*id));
+    let newest = all.iter().take(limit);
     let views: Vec<_> = newest.map(|one| describe(&recordings, one, call.is_operator())).collect();
-    let views: Vec<_> =
-        stream::iter(views).buffered(REQUESTS_MAX).try_collect().await.map_err(unavailable)?;
-    Ok(Json(RecordingList { recordings: views.into_iter().flatten().collect(), total }))
+    let described: Vec<_> = stream::iter(views).buffered(REQUESTS_MAX).collect().await;
+    let mut views = Vec::new();
+    for ((.., to), view) in all.iter().zip(described) {
+        match view {
+            Ok(view) => views.extend(view),
+            Err(error) => drop(failures.insert(to, error)),
+        }
+    }
+    let problems: Vec<_> = failures.iter().map(|(to, error)| format!("{to}: {error}")).collect();
+    if !problems.is_empty() && problems.len() == locations.len() && views.is_empty() {
+        let (status, detail) = (StatusCode::SERVICE_UNAVAILABLE, problems.join("; "));
+        let problem = Problem::new(status, "storage-unavailable", "Storage unavailable", detail);
+        return Err(problem.retry_after(2));
+    }
+    Ok(Json(RecordingList { recordings: views, total: all.len(), problems }))
 }
 
-async fn stored(recordings: &Recordings, stream: StreamName) -> Result<Vec<Stored>, StorageError> {
-    let Some(archive) = recordings.archives.storage_of(&stream)? else { return Ok(Vec::new()) };
-    let ids = archive.recordings(&stream).await?;
-    Ok(ids.into_iter().map(|id| (stream.clone(), id, Arc::clone(&archive))).collect())
+/// The recordings in one storage, of all streams that are recorded there or `only` of one.
+async fn stored_in(
+    archives: &Archives,
+    to: &str,
+    only: Option<StreamName>,
+) -> Result<Vec<Stored>, StorageError> {
+    let archive = &archives.open(to)?;
+    archive.check(only.as_ref()).await?;
+    let mut streams = match only {
+        Some(stream) => vec![stream],
+        None => archive.streams().await?,
+    };
+    streams
+        .retain(|stream| archives.rule(stream).is_some_and(|rule| rule.to.as_deref() == Some(to)));
+    let of_stream = |stream: StreamName| async move {
+        let ids = archive.recordings(&stream).await?.into_iter();
+        Ok(ids.map(|id| (stream.clone(), id, Arc::clone(archive), to.to_owned())).collect())
+    };
+    stream::iter(streams).map(of_stream).buffered(REQUESTS_MAX).try_concat().await
 }
 
 async fn describe(
     recordings: &Recordings,
-    (stream, id, archive): Stored,
+    &(ref stream, id, ref archive, _): &Stored,
     is_operator: bool,
 ) -> Result<Option<RecordingView>, StorageError> {
-    let Some(summary) = archive.summary(&stream, id).await? else { return Ok(None) };
-    let pass = recordings.context.access.operator_recording_pass(&stream).filter(|_| is_operator);
+    let Some(summary) = archive.summary(stream, id).await? else { return Ok(None) };
+    let pass = recordings.context.access.operator_recording_pass(stream).filter(|_| is_operator);
     Ok(Some(RecordingView {
         stream: stream.to_string(),
         id: id.to_string(),
-        state: match recordings.state(&stream) {
+        state: match recordings.state(stream) {
             Ok(Some(state)) if state.id == id => state.name(),
             Ok(_) => "finished",
             Err(_) => "unknown",

@@ -5,6 +5,7 @@ mod cache;
 mod selected;
 #[cfg(test)]
 mod tests;
+mod windows;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,22 +20,26 @@ use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
 use self::cache::Cache;
+pub(crate) use self::selected::SelectedFiles;
+pub(crate) use self::windows::Windows;
 use crate::download::DownloadError;
-use crate::index::{self, CHUNK_MICROS, Chunk, Damage, Entries, RecordingId};
+use crate::index::{self, CHUNK_MICROS, Chunk, Damage, Entries, IndexFile, RecordingId};
 use crate::sample_file;
 use crate::storage::{self, StorageError};
 use crate::timeline::{Selection, Timeline};
 
 /// Concurrent requests of one operation.
-const REQUESTS_MAX: usize = 16;
+pub(crate) const REQUESTS_MAX: usize = 16;
 /// Viewers who poll a playlist share a listing for this long.
 const LISTING_CACHE: Duration = Duration::from_millis(500);
+/// A listing starts at a multiple of this date, so that viewers share it.
+const LISTING_STEP_MICROS: i64 = 3_600_000_000;
 const CHECK_TIMEOUT: Duration = Duration::from_secs(8);
 /// A damaged file is logged once in this time, and so many files at most.
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 const REPORTS_MAX: usize = 100;
 
-type Listing = Arc<OnceCell<(Instant, Arc<Vec<ObjectMeta>>)>>;
+type Listing = Arc<OnceCell<(Instant, Arc<Vec<IndexFile>>)>>;
 
 /// One bucket and prefix, or one folder.
 pub struct Archive {
@@ -116,9 +121,10 @@ impl Archive {
         Ok(self.store.list_with_delimiter(Some(&parent)).await?.common_prefixes)
     }
 
-    /// Whether the storage answers, in less time than an upload may take.
-    pub(crate) async fn check(&self) -> Result<(), StorageError> {
-        let listed = tokio::time::timeout(CHECK_TIMEOUT, self.folders(Path::default())).await;
+    /// Whether the storage answers for all streams or `only` for one, in less time than an upload may take.
+    pub(crate) async fn check(&self, only: Option<&StreamName>) -> Result<(), StorageError> {
+        let folder = Path::parse(only.map_or("", StreamName::as_str)).unwrap_or_default();
+        let listed = tokio::time::timeout(CHECK_TIMEOUT, self.folders(folder)).await;
         listed.map_err(|_| StorageError::Failed(storage::NO_ANSWER.into()))?.map(drop)
     }
 
@@ -156,22 +162,37 @@ impl Archive {
         Ok(ids)
     }
 
-    /// A recording's index files, oldest first.
+    /// A recording's index files, oldest first. Those before the date `from` may be left out.
     async fn index_files(
         &self,
         stream: &StreamName,
         recording: RecordingId,
-    ) -> Result<Arc<Vec<ObjectMeta>>, StorageError> {
+        from: i64,
+    ) -> Result<Arc<Vec<IndexFile>>, StorageError> {
         let folder = index::path(stream, recording, "index");
+        let from = from - from % LISTING_STEP_MICROS;
+        let offset = (from > recording.micros()).then(|| {
+            index::path(stream, recording, &format!("index/{}", index::name_prefix(from)))
+        });
         let listing = {
             let mut listings = self.listings.lock();
             listings.retain(|_, it| {
                 it.get().map_or(Arc::strong_count(it) > 1, |(at, _)| at.elapsed() < LISTING_CACHE)
             });
-            Arc::clone(listings.entry(folder.clone()).or_default())
+            Arc::clone(listings.entry(offset.as_ref().unwrap_or(&folder).clone()).or_default())
         };
         let list = async || {
-            let mut files: Vec<_> = self.store.list(Some(&folder)).try_collect().await?;
+            let objects = match &offset {
+                Some(offset) => self.store.list_with_offset(Some(&folder), offset),
+                None => self.store.list(Some(&folder)),
+            };
+            let files = objects.map_ok(|ObjectMeta { location, size, .. }| IndexFile {
+                recording,
+                date: index::chunk_date(&location),
+                location,
+                size,
+            });
+            let mut files: Vec<_> = files.try_collect().await?;
             files.retain(|file| index::is_chunk(&file.location));
             files.sort_by(|a, b| a.location.cmp(&b.location));
             Ok::<_, StorageError>((Instant::now(), Arc::new(files)))
@@ -179,40 +200,21 @@ impl Archive {
         Ok(Arc::clone(&listing.get_or_try_init(list).await?.1))
     }
 
-    /// A recording's files of sample tables, with the dates in their names.
-    pub(crate) async fn sample_files(
-        &self,
-        stream: &StreamName,
-        recording: RecordingId,
-    ) -> Result<Vec<(i64, Path)>, StorageError> {
-        let folder = index::path(stream, recording, sample_file::FOLDER);
-        let files: Vec<_> =
-            self.store.list(Some(&folder)).map_ok(|file| file.location).try_collect().await?;
-        let dated = |path: Path| Some((index::file_date(&path, sample_file::EXTENSION)?, path));
-        Ok(files.into_iter().filter_map(dated).collect())
-    }
-
     /// What an index file lists. With `is_cached`, it is kept for later requests.
-    async fn entries(
-        &self,
-        recording: RecordingId,
-        file: ObjectMeta,
-        is_cached: bool,
-    ) -> Result<Entries, DownloadError> {
+    async fn entries(&self, file: IndexFile, is_cached: bool) -> Result<Entries, DownloadError> {
         if let Some(entries) = self.cache.lock().get(&file.location, file.size) {
             return Ok(entries);
         }
-        if index::chunk_date(&file.location).is_none() {
-            return Err(self.report(recording, &file.location, &Damage::Name));
+        if file.date.is_none() {
+            return Err(self.report(&file, &Damage::Name));
         }
         let json = match self.read(&file.location).await {
             // It has just expired.
             Err(StorageError::NotFound) => return Ok(Entries::default()),
             read => read?,
         };
-        let chunk = Chunk::parse(&json)
-            .map_err(|damage| self.report(recording, &file.location, &damage))?;
-        let entries = chunk.entries(recording);
+        let chunk = Chunk::parse(&json).map_err(|damage| self.report(&file, &damage))?;
+        let entries = chunk.entries(file.recording);
         if is_cached {
             self.cache.lock().insert(file.location, json.len() as u64, Arc::clone(&entries));
         }
@@ -220,20 +222,17 @@ impl Archive {
     }
 
     /// `None` if the file is damaged, which has been logged.
-    async fn entries_if_whole(
-        &self,
-        recording: RecordingId,
-        file: ObjectMeta,
-    ) -> Result<Option<Entries>, StorageError> {
-        match self.entries(recording, file, true).await {
+    async fn entries_if_whole(&self, file: IndexFile) -> Result<Option<Entries>, StorageError> {
+        match self.entries(file, true).await {
             Ok(entries) => Ok(Some(entries)),
             Err(DownloadError::DamagedIndex { .. }) => Ok(None),
-            Err(error) => Err(as_storage_error(error)),
+            Err(error) => Err(error.into()),
         }
     }
 
     /// Logs a damaged index file, and returns the error for what needs it.
-    fn report(&self, recording: RecordingId, file: &Path, damage: &Damage) -> DownloadError {
+    fn report(&self, file: &IndexFile, damage: &Damage) -> DownloadError {
+        let IndexFile { recording, date, location: file, .. } = file;
         let mut reported = self.reported.lock();
         reported.retain(|_, at| at.elapsed() < REPORT_INTERVAL);
         if reported.len() < REPORTS_MAX && !reported.contains_key(file) {
@@ -244,8 +243,7 @@ impl Archive {
                  deleted: restore the file, or delete it to play the recording without that part"
             );
         }
-        let date = index::chunk_date(file).unwrap_or(recording.micros());
-        DownloadError::DamagedIndex { date: WallTime(date) }
+        DownloadError::DamagedIndex { date: WallTime(date.unwrap_or(recording.micros())) }
     }
 
     /// The segments that `selection` covers at `now`.
@@ -258,9 +256,8 @@ impl Archive {
         selection: Selection,
         now: WallTime,
     ) -> Result<Timeline, StorageError> {
-        let files =
-            self.select(stream, selection, now, u64::MAX).await.map_err(as_storage_error)?;
-        Ok(files.read().await.map_err(as_storage_error)?.into_timeline())
+        let files = self.select(stream, selection, now).await?;
+        Ok(files.read(self).await?.into_timeline())
     }
 
     /// `None` while nothing of the recording is stored.
@@ -272,14 +269,14 @@ impl Archive {
         stream: &StreamName,
         recording: RecordingId,
     ) -> Result<Option<Summary>, StorageError> {
-        let files = self.index_files(stream, recording).await?;
+        let files = self.index_files(stream, recording, 0).await?;
         // After a failover, the last two overlap.
         let last = files.len().saturating_sub(2).max(1)..files.len();
         let (mut spans, mut is_damaged) = (Vec::new(), false);
         for at in (0..files.len().min(1)).chain(last) {
             let file = files[at].clone();
-            let date = index::chunk_date(&file.location).unwrap_or(recording.micros());
-            match self.entries_if_whole(recording, file).await? {
+            let date = file.date.unwrap_or(recording.micros());
+            match self.entries_if_whole(file).await? {
                 Some(entries) => {
                     spans.extend(entries.iter().map(|it| (it.segment.date, it.segment.end_date())));
                 }
@@ -310,24 +307,21 @@ impl Archive {
         for recording in
             self.recordings(stream).await?.into_iter().filter(|id| id.micros() < before.0)
         {
-            let files = self.index_files(stream, recording).await?;
+            let files = self.index_files(stream, recording, 0).await?;
             let mut kept = files.len();
             // The newest file of a running recording is still being written.
             let closed = files
                 .iter()
                 .take(files.len().saturating_sub(usize::from(running == Some(recording))));
-            for file in closed.take_while(|file| index::chunk_date(&file.location) < Some(before.0))
-            {
-                let Some(entries) = self.entries_if_whole(recording, file.clone()).await? else {
+            for file in closed.take_while(|file| file.date < Some(before.0)) {
+                let Some(entries) = self.entries_if_whole(file.clone()).await? else {
                     continue;
                 };
                 if entries.iter().all(|it| it.segment.end_date() < before.0) {
                     let segments = entries.iter().map(|it| {
                         index::path(stream, recording, &it.format.segment_file(&it.segment))
                     });
-                    let name =
-                        file.location.filename().unwrap_or_default().trim_end_matches(".json");
-                    let tables = index::path(stream, recording, &sample_file::path(name));
+                    let tables = sample_file::beside(stream, file);
                     self.delete(segments.chain([tables]).collect()).await?;
                     self.delete(vec![file.location.clone()]).await?;
                     (kept, deleted) = (kept - 1, deleted + 1);
@@ -354,12 +348,5 @@ impl Archive {
             }
         }
         Ok(())
-    }
-}
-
-fn as_storage_error(error: DownloadError) -> StorageError {
-    match error {
-        DownloadError::Storage(error) => error,
-        other => StorageError::Failed(other.to_string()),
     }
 }

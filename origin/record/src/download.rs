@@ -1,28 +1,26 @@
 //! A timeline as one MP4 file with its index at the front, without what lies between its recordings.
 
+mod file;
 mod layout;
+mod section;
 mod tables;
 #[cfg(test)]
 mod tests;
 
-use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures_util::{Stream, StreamExt as _, stream};
+use futures_util::Stream;
 use headwater_media::fmp4::Samples;
 use headwater_media::{StreamName, WallTime};
 
-pub(crate) use self::layout::Layout;
-use self::layout::Source;
-use crate::archive::Archive;
+pub(crate) use self::file::{MayKeep, Mp4File};
+use crate::archive::{Archive, Windows};
 use crate::storage::StorageError;
 use crate::timeline::Timeline;
 
-/// Segments that are read ahead.
-const READ_AHEAD: usize = 8;
-/// Enough for the index of some days of video and audio.
-const INDEX_BYTES_MAX: u64 = 128 << 20;
+/// The index of about a day of video and audio.
+const KEPT_BYTES_MAX: u64 = 64 << 20;
 
 /// Why a selection has no MP4 file, or no playlist.
 #[derive(Debug, thiserror::Error)]
@@ -45,13 +43,22 @@ pub enum DownloadError {
         /// The date from which on the file lists segments.
         date: WallTime,
     },
-    /// The selection's index takes more memory than is allowed.
-    #[error("only about {minutes_max} minutes fit into memory at once")]
+    /// The selection's index is larger than that of an MP4 file can be.
+    #[error("an MP4 file can hold only {} days of this: ask for parts, with from and to", .minutes_max / 1_440)]
     #[non_exhaustive]
     TooLong {
         /// The length of a clip that would fit.
         minutes_max: i64,
     },
+}
+
+impl From<DownloadError> for StorageError {
+    fn from(error: DownloadError) -> Self {
+        match error {
+            DownloadError::Storage(error) => error,
+            other => Self::Failed(other.to_string()),
+        }
+    }
 }
 
 fn damaged() -> StorageError {
@@ -76,34 +83,11 @@ pub async fn mp4(
     name: StreamName,
     timeline: Timeline,
 ) -> Result<impl Stream<Item = Result<Bytes, StorageError>> + Send + 'static, DownloadError> {
-    let fits = |bytes| bytes <= INDEX_BYTES_MAX;
-    let layout = Layout::new(&archive, &name, &timeline, fits).await?;
-    let all = 0..layout.length();
-    Ok(read(archive, name, Arc::new(layout), all))
-}
-
-/// A range of a file's bytes.
-pub(crate) fn read(
-    archive: Arc<Archive>,
-    name: StreamName,
-    layout: Arc<Layout>,
-    range: Range<u64>,
-) -> impl Stream<Item = Result<Bytes, StorageError>> + Send + 'static {
-    let read_part = move |(source, within): (Source, Range<usize>)| {
-        let (archive, name) = (Arc::clone(&archive), name.clone());
-        async move {
-            let bytes: Bytes = match source {
-                Source::Head(bytes) => bytes,
-                Source::Repeated(payload) => {
-                    payload.repeat(within.end.div_ceil(payload.len())).into()
-                }
-                Source::Segment(recording, track, seq) => {
-                    let segment = archive.get(&name, recording, &track.segment_file(seq)).await?;
-                    Samples::parse(&segment).ok_or_else(damaged)?.payloads().concat().into()
-                }
-            };
-            (within.end <= bytes.len()).then(|| bytes.slice(within)).ok_or_else(damaged)
-        }
-    };
-    stream::iter(layout.parts_of(range)).map(read_part).buffered(READ_AHEAD)
+    let last = timeline.slots.last().ok_or_else(damaged)?.leader.segment.date;
+    let mut windows = Windows::new(timeline.into());
+    windows.end_after(last);
+    let mut may_keep = |bytes| bytes <= KEPT_BYTES_MAX;
+    let file = Mp4File::new(&archive, name, windows, &mut may_keep).await?;
+    let all = 0..file.length();
+    Ok(file.read(archive, all, may_keep))
 }

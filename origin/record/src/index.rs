@@ -21,6 +21,8 @@ use serde::{Deserialize, Serialize};
 use time::{Date, Month};
 
 pub(crate) const CHUNK_MICROS: i64 = 300_000_000;
+/// Dates come in milliseconds, so a frame this shortly before one counts as at it.
+pub(crate) const ROUNDING_MICROS: i64 = 1_000;
 
 /// Beyond what any segment has, and small enough that sums and products do not overflow.
 const TIME_MAX: u64 = 1 << 58;
@@ -181,6 +183,11 @@ impl Segment {
         self.start.saturating_add(self.duration)
     }
 
+    /// How many of its microseconds are before the date `end`, if that is within it.
+    pub(crate) fn cut(&self, end: i64) -> Option<i64> {
+        (end < self.end_date() - 2 * ROUNDING_MICROS).then(|| (end - self.date).max(0))
+    }
+
     fn is_possible(&self) -> bool {
         let lengths = [self.duration.unsigned_abs(), self.bytes];
         [self.date, self.start, self.lead].iter().all(|time| time.unsigned_abs() < TIME_MAX)
@@ -201,7 +208,17 @@ pub(crate) enum Damage {
     Values,
 }
 
-/// An index file.
+/// An index file in storage.
+#[derive(Clone, Hash, Debug)]
+pub(crate) struct IndexFile {
+    pub(crate) recording: RecordingId,
+    /// The one in its name. A file without one is damaged.
+    pub(crate) date: Option<i64>,
+    pub(crate) location: Path,
+    pub(crate) size: u64,
+}
+
+/// The content of an index file.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
 pub(crate) struct Chunk {
     pub(crate) version: u32,
@@ -270,6 +287,11 @@ pub(crate) struct EntryRef {
 }
 
 impl EntryRef {
+    /// A copy that does not keep the file's other entries in memory.
+    pub(crate) fn detached(&self) -> Self {
+        Self { entries: Arc::new(vec![Entry::clone(self)]), at: 0 }
+    }
+
     pub(crate) fn all(entries: &Entries) -> impl Iterator<Item = Self> {
         (0..entries.len()).map(|at| Self { entries: Arc::clone(entries), at })
     }
@@ -334,15 +356,15 @@ pub(crate) fn is_chunk(path: &Path) -> bool {
     path.filename().is_some_and(|name| name.ends_with(".json") && !name.starts_with('.'))
 }
 
-/// The date in an index file's name.
-pub(crate) fn chunk_date(path: &Path) -> Option<i64> {
-    file_date(path, ".json")
+/// How the names of index files with this date begin. They sort as their dates do.
+pub(crate) fn name_prefix(date: i64) -> String {
+    format!("{:013}", date / 1_000)
 }
 
-/// The date in the name of a file of `index/` or `samples/`.
-pub(crate) fn file_date(path: &Path, extension: &str) -> Option<i64> {
+/// The date in an index file's name.
+pub(crate) fn chunk_date(path: &Path) -> Option<i64> {
     path.filename()?
-        .strip_suffix(extension)?
+        .strip_suffix(".json")?
         .split_once('-')?
         .0
         .parse::<i64>()

@@ -7,6 +7,8 @@ mod capacity;
 mod config;
 mod disk;
 mod download;
+#[cfg(test)]
+mod examples;
 mod filler;
 mod index;
 mod metric_help;
@@ -20,6 +22,9 @@ mod segment_file;
 mod service;
 mod spool;
 mod storage;
+mod survey;
+#[cfg(test)]
+mod tests;
 mod timeline;
 mod upload;
 mod vod;

@@ -8,16 +8,21 @@
 use std::collections::HashMap;
 
 use bytes::{Buf as _, BufMut as _, Bytes};
+use headwater_media::StreamName;
 use headwater_media::fmp4::{SampleTable, Samples};
+use object_store::path::Path;
 
-use crate::index::{Entry, Format, Segment, Track};
-
-pub(crate) const FOLDER: &str = "samples";
-pub(crate) const EXTENSION: &str = ".bin";
+use crate::index::{self, Entry, Format, IndexFile, Segment, Track};
 
 /// The file, relative to the recording, that goes with the index file `{name}.json`.
 pub(crate) fn path(name: &str) -> String {
-    format!("{FOLDER}/{name}{EXTENSION}")
+    format!("samples/{name}.bin")
+}
+
+/// The one that goes with an index file.
+pub(crate) fn beside(stream: &StreamName, file: &IndexFile) -> Path {
+    let name = file.location.filename().unwrap_or_default().trim_end_matches(".json");
+    index::path(stream, file.recording, &path(name))
 }
 
 /// A segment's record; empty for one that is encrypted.

@@ -6,10 +6,8 @@ use std::time::Duration;
 
 use headwater_media::WallTime;
 
-use crate::index::{Entries, Entry, EntryRef, RecordingId, Track};
+use crate::index::{Entries, Entry, EntryRef, IndexFile, ROUNDING_MICROS, RecordingId, Track};
 
-/// Dates come in milliseconds, so a frame this shortly before one counts as at it.
-pub(crate) const ROUNDING_MICROS: i64 = 1_000;
 /// Segments whose times are further apart are not contiguous.
 const JUMP_MICROS: u64 = 50_000;
 
@@ -61,6 +59,11 @@ impl Slot {
         [&self.leader].into_iter().chain(&self.audio).map(|entry| &**entry)
     }
 
+    /// See [`EntryRef::detached`].
+    pub(crate) fn detached(&self) -> Self {
+        Self { leader: self.leader.detached(), audio: self.audio.as_ref().map(EntryRef::detached) }
+    }
+
     fn has(&self, track: Track) -> bool {
         self.track(track).is_some()
     }
@@ -90,6 +93,8 @@ pub struct Timeline {
     more_audio: Vec<(Track, Vec<EntryRef>)>,
     pub(crate) selection: Selection,
     pub(crate) dates: Range<i64>,
+    /// Those that it was read from.
+    pub(crate) files: Vec<IndexFile>,
     /// The entries that its slots keep in memory, at most.
     entry_count: usize,
 }
@@ -118,7 +123,7 @@ impl Timeline {
         let more: BTreeSet<_> = all.filter(|track| *track > Track::AUDIO).collect();
         let more_audio = more.into_iter().map(|track| (track, sorted(chunks, track))).collect();
         let entry_count = chunks.iter().map(|entries| entries.len()).sum();
-        Self { slots, more_audio, selection, dates, entry_count }
+        Self { slots, more_audio, selection, dates, files: Vec::new(), entry_count }
     }
 
     /// The bytes that it takes.
@@ -180,12 +185,6 @@ impl Timeline {
 
     pub(crate) fn entries(&self, track: Track) -> impl DoubleEndedIterator<Item = &Entry> {
         self.slots.iter().filter_map(move |slot| self.entry(slot, track))
-    }
-
-    /// How many microseconds of a segment are before the end, if that is within it.
-    pub(crate) fn cut(&self, entry: &Entry) -> Option<i64> {
-        (self.dates.end < entry.segment.end_date() - 2 * ROUNDING_MICROS)
-            .then(|| (self.dates.end - entry.segment.date).max(0))
     }
 }
 

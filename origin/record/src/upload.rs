@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep_until};
 use crate::INTERNAL_ERROR;
 use crate::archive::Archive;
 use crate::disk::{blocking, found, is_shortage};
-use crate::index::{CHUNK_MICROS, Chunk, Format, Segment};
+use crate::index::{CHUNK_MICROS, Chunk, Format, Segment, name_prefix};
 use crate::queue::Queue;
 use crate::sample_file;
 use crate::segment_file::{self, Spooled};
@@ -306,7 +306,7 @@ impl Uploader<'_> {
     }
 
     fn name_of(&self, index: &Index) -> String {
-        format!("{:013}-{}", index.date / 1_000, self.writer)
+        format!("{}-{}", name_prefix(index.date), self.writer)
     }
 
     async fn put_tables(&self, target: &Target, index: &Index) -> Result<(), StorageError> {

@@ -155,33 +155,31 @@ async fn a_summary_says_that_its_end_is_damaged() {
 }
 
 #[tokio::test]
-async fn a_selection_that_is_too_long_is_refused_unread_with_a_length_that_fits() {
+async fn the_length_that_fits_some_memory_is_known_unread() {
     const MEMORY: u64 = 3 << 20;
     let stored = Stored::new(48, &TrackKind::ALL).await;
-    let select = |selection| stored.archive.select(&stored.stream, selection, date(100), MEMORY);
-    let Err(DownloadError::TooLong { minutes_max }) = select(Selection::Recording(stored.id)).await
-    else {
-        panic!("four hours fit");
-    };
+    let select = |selection| stored.archive.select(&stored.stream, selection, date(100));
+    let minutes_max = select(Selection::Recording(stored.id)).await.unwrap().minutes_within(MEMORY);
     let first_file = index::path(&stored.stream, stored.id, &file_name(0));
     assert!(stored.archive.cache.lock().get(&first_file, 0).is_none());
     let end = date(10).plus_micros(minutes_max * 60_000_000);
-    assert!(minutes_max > 60 && select(Selection::Clip(date(10), end)).await.is_ok());
+    let clip = select(Selection::Clip(date(10), end)).await.unwrap();
+    assert!((61..180).contains(&minutes_max) && clip.memory() <= MEMORY);
 }
 
 #[tokio::test]
 async fn the_memory_that_is_announced_suffices() {
     let stored = Stored::new(288, &TrackKind::ALL).await;
     let whole = Selection::Recording(stored.id);
-    let files = stored.archive.select(&stored.stream, whole, date(0), u64::MAX).await.unwrap();
+    let files = stored.archive.select(&stored.stream, whole, date(0)).await.unwrap();
     let announced = files.memory();
-    let timeline = files.read().await.unwrap().into_timeline();
+    let timeline = files.read(&stored.archive).await.unwrap().into_timeline();
     let playlist = timeline.playlist(TrackKind::Video, true).unwrap();
     assert!(playlist.len() as u64 <= timeline.playlist_bytes_max());
     assert!(timeline.memory() + timeline.playlist_bytes_max() <= announced);
 
     let morning = Selection::Clip(date(0), date(143));
-    let half = stored.archive.select(&stored.stream, morning, date(0), u64::MAX).await.unwrap();
+    let half = stored.archive.select(&stored.stream, morning, date(0)).await.unwrap();
     let week = announced + 12 * (announced - half.memory());
     assert!(week < 128 << 20, "a week must fit the default share, but takes {week}");
 }
@@ -204,4 +202,13 @@ async fn gaps_and_keys_count_towards_a_playlists_size() {
         let playlist = timeline.playlist(TrackKind::Video, true).unwrap();
         assert!(playlist.len() as u64 <= timeline.playlist_bytes_max(), "{selection:?}");
     }
+}
+
+#[tokio::test]
+async fn dvr_lists_only_the_end_of_a_long_recording() {
+    let stored = Stored::new(100, &TrackKind::ALL).await;
+    let timeline = stored.timeline(Selection::Dvr(stored.id, Duration::from_secs(600))).await;
+    assert_eq!(timeline.unwrap().slots.len() as i64, 2 * SEGMENTS_PER_FILE);
+    let listings = stored.archive.listings.lock();
+    assert_eq!(listings.values().map(|listing| listing.get().unwrap().1.len()).sum::<usize>(), 4);
 }

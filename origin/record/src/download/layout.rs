@@ -1,116 +1,170 @@
-//! Lays out a timeline as an MP4 file: its index, and where each of its bytes comes from.
-
-use std::ops::Range;
-use std::sync::Arc;
+//! Lays out a selection as an MP4 file. Of each section it keeps only the sizes, and what is needed to
+//! make the section again, so a file of any length takes little memory.
 
 use bytes::Bytes;
-use futures_util::TryStreamExt as _;
-use headwater_media::codec::silence::Silence;
-use headwater_media::fmp4::{MovieIndex, SampleTable, Samples};
-use headwater_media::{ClockRate, MediaTime, StreamName, WallTime};
+use headwater_media::fmp4::{HeadPiece, TableId};
+use headwater_media::{StreamName, WallTime};
 
-use super::tables::{Reader, Tabled};
+use super::section::{Section, Writer};
 use super::{DownloadError, damaged};
-use crate::archive::Archive;
-use crate::filler;
-use crate::index::{Entry, RecordingId, Track, TrackKind};
-use crate::timeline::{OUTLAST_MICROS, Slot, Timeline};
+use crate::archive::{Archive, Windows};
+use crate::index::{Entry, TrackKind};
+use crate::storage::StorageError;
+use crate::survey::Survey;
+use crate::timeline::Timeline;
 
-/// The most silence between two slots. A longer hole is a jump of the timestamps.
-const SILENT_FRAMES_MAX: i64 = 10_000;
+/// The boxes of the index have sizes of 32 bits.
+const INDEX_BYTES_MAX: u64 = u32::MAX as u64 - (1 << 20);
+/// What an [`Outline`] takes for each table of the index, at most.
+const OUTLINE_TABLE_BYTES: usize = 192;
 
-/// Where some consecutive bytes of a file come from.
-#[derive(Clone)]
-pub(super) enum Source {
+/// Consecutive bytes of a file.
+pub(super) enum Part {
     Head(Bytes),
-    /// The payloads of the segment with this number.
-    Segment(RecordingId, Track, u64),
-    /// This payload, again and again.
-    Repeated(&'static [u8]),
+    /// The rows that the section with this number adds to a table.
+    Rows(usize, TableId),
+    /// That section's payloads.
+    Media(usize),
+}
+
+/// What is kept of a section.
+struct Outline {
+    /// As it was before the section.
+    writer: Writer,
+    row_bytes: Vec<usize>,
+    media_bytes: u64,
+    checksum: u64,
 }
 
 /// See the module.
-pub(crate) struct Layout {
+pub(super) struct Layout {
+    windows: Windows,
+    outlines: Vec<Outline>,
     /// Each with the position of its end.
-    parts: Vec<(u64, Source)>,
-    head_bytes: u64,
-    checksum: u32,
+    pub(super) parts: Vec<(u64, Part)>,
+    pub(super) head_bytes: u64,
+    /// Of the index.
+    pub(super) checksum: u32,
+    /// The memory of the largest section.
+    section_bytes_max: u64,
 }
 
 impl Layout {
-    /// `fits` says whether it may take so many bytes of memory.
-    pub(crate) async fn new(
+    /// `made` gets each section with its number.
+    pub(super) async fn new(
         archive: &Archive,
         name: &StreamName,
-        timeline: &Timeline,
-        mut fits: impl FnMut(u64) -> bool,
+        windows: Windows,
+        mut made: impl FnMut(usize, Section),
     ) -> Result<Self, DownloadError> {
-        let tracks = timeline.tracks();
-        let mut writer = Writer {
-            timeline,
-            index: MovieIndex::default(),
-            tracks: Vec::new(),
-            parts: Vec::new(),
-            offset: 0,
-            end: 0,
-            last: None,
-        };
-        for first in tracks.iter().filter_map(|track| timeline.entries(*track).next()) {
-            check(timeline, first).map_err(DownloadError::Unfit)?;
-            let Entry { recording, format, .. } = first;
-            let init = archive.get(name, *recording, &format.init_file()).await?;
-            let rate = ClockRate::new(format.rate).ok_or_else(damaged)?;
-            writer.index.add_track(init, rate, format.language().as_ref());
-            writer.tracks.push(Lane {
-                id: format.id(),
-                rate,
-                silence: filler::silence(format),
-                end: None,
-            });
-        }
-        let mut slots = Reader { archive, name, timeline, tracks: &tracks }.read().await?;
-        while let Some(slot) = slots.try_next().await? {
-            writer.append(slot);
-            if !fits(
-                writer.index.memory()
-                    + (writer.parts.capacity() * size_of::<(u64, Source)>()) as u64,
-            ) {
-                return Err(DownloadError::TooLong { minutes_max: writer.end / 60_000_000 });
+        let mut writer = writer_for(archive, name, &windows).await?;
+        let (mut outlines, mut checksums) = (Vec::new(), Vec::<crc32fast::Hasher>::new());
+        let (mut index_bytes, mut section_bytes_max) = (0, 0);
+        for number in 0..windows.count() {
+            let before = writer.clone();
+            let section =
+                writer.write(archive, name, &windows.read(archive, number).await?).await?;
+            index_bytes += section.index_bytes();
+            if index_bytes > INDEX_BYTES_MAX {
+                return Err(DownloadError::TooLong { minutes_max: before.end / 60_000_000 });
             }
-            // Tables from memory would otherwise hold the thread for days of media.
-            tokio::task::coop::consume_budget().await;
+            section_bytes_max = section.memory().max(section_bytes_max);
+            checksums.resize_with(section.rows.len(), Default::default);
+            checksums.iter_mut().zip(&section.rows).for_each(|(sum, rows)| sum.update(rows));
+            outlines.push(Outline {
+                writer: before,
+                row_bytes: section.rows.iter().map(Bytes::len).collect(),
+                media_bytes: section.media_bytes(),
+                checksum: section.checksum(),
+            });
+            made(number, section);
         }
-        Ok(writer.finish().ok_or_else(damaged)?)
+        let head = writer.into_head().ok_or_else(damaged)?;
+        let mut checksum = crc32fast::Hasher::new();
+        for piece in &head {
+            match piece {
+                HeadPiece::Bytes(bytes) => checksum.update(bytes),
+                HeadPiece::Rows(table, _) => checksum.combine(&checksums[table.index()]),
+            }
+        }
+        let ((parts, head_bytes), checksum) = (place(head, &outlines), checksum.finalize());
+        Ok(Self { windows, outlines, parts, head_bytes, checksum, section_bytes_max })
     }
 
-    /// The file's size.
-    pub(crate) fn length(&self) -> u64 {
-        self.parts.last().map_or(0, |(end, _)| *end)
+    /// Makes a section again. Fails if its media has been deleted, or added to.
+    pub(super) async fn section(
+        &self,
+        archive: &Archive,
+        name: &StreamName,
+        number: usize,
+    ) -> Result<Section, StorageError> {
+        let (outline, timeline) =
+            (&self.outlines[number], self.windows.read(archive, number).await?);
+        let section = outline.writer.clone().write(archive, name, &timeline).await?;
+        if section.checksum() != outline.checksum {
+            return Err(StorageError::Failed(
+                "the recording has changed during the download".into(),
+            ));
+        }
+        Ok(section)
     }
 
     /// The bytes of memory that it takes.
-    pub(crate) fn memory(&self) -> u64 {
-        self.head_bytes + (self.parts.capacity() * size_of::<(u64, Source)>()) as u64
+    pub(super) fn memory(&self) -> u64 {
+        let tables: usize = self.outlines.iter().map(|outline| outline.row_bytes.len()).sum();
+        self.windows.memory() + (tables * OUTLINE_TABLE_BYTES + size_of_val(&*self.parts)) as u64
     }
 
-    /// A strong `ETag`, the same at every node.
-    pub(crate) fn tag(&self) -> String {
-        format!("\"{:x}-{:08x}\"", self.length(), self.checksum)
+    /// The bytes that [`Self::section`] needs, for any section but the last.
+    pub(super) fn memory_for_a_section(&self) -> u64 {
+        match self.outlines.len() {
+            1 => 0,
+            _ => self.windows.memory_to_read() + self.section_bytes_max,
+        }
     }
+}
 
-    /// The parts that `range` touches, each with the range within it.
-    pub(super) fn parts_of(
-        self: Arc<Self>,
-        range: Range<u64>,
-    ) -> impl Iterator<Item = (Source, Range<usize>)> + Send {
-        let first = self.parts.partition_point(|(end, _)| *end <= range.start);
-        (first..).map_while(move |at| {
-            let (end, source) = self.parts.get(at)?;
-            let start = at.checked_sub(1).map_or(0, |before| self.parts[before].0);
-            let within = |position: u64| (position.clamp(start, *end) - start) as usize;
-            (start < range.end).then(|| (source.clone(), within(range.start)..within(range.end)))
-        })
+/// One with the selection's tracks, if they can be those of one file.
+async fn writer_for(
+    archive: &Archive,
+    name: &StreamName,
+    windows: &Windows,
+) -> Result<Writer, DownloadError> {
+    let (mut survey, mut writer) = (Survey::default(), Writer::default());
+    for number in 0..windows.count() {
+        let timeline = windows.read(archive, number).await?;
+        survey.add(&timeline);
+        for track in survey.0.values() {
+            check(&timeline, &track.first).map_err(DownloadError::Unfit)?;
+        }
     }
+    for Entry { recording, format, .. } in survey.0.into_values().map(|track| track.first) {
+        writer.add_track(&format, archive.get(name, recording, &format.init_file()).await?)?;
+    }
+    Ok(writer)
+}
+
+/// The file's parts, and the size of those before the media.
+fn place(head: Vec<HeadPiece>, outlines: &[Outline]) -> (Vec<(u64, Part)>, u64) {
+    let (mut sized, numbered) = (Vec::new(), outlines.iter().enumerate());
+    for piece in head {
+        match piece {
+            HeadPiece::Bytes(bytes) => sized.push((bytes.len() as u64, Part::Head(bytes))),
+            HeadPiece::Rows(table, _) => sized.extend(numbered.clone().map(|(number, outline)| {
+                (outline.row_bytes[table.index()] as u64, Part::Rows(number, table))
+            })),
+        }
+    }
+    let head_bytes = sized.iter().map(|(bytes, _)| bytes).sum();
+    sized.extend(numbered.map(|(number, outline)| (outline.media_bytes, Part::Media(number))));
+    sized.retain(|(bytes, _)| *bytes > 0);
+    sized.shrink_to_fit();
+    let mut end = 0;
+    let ended = sized.into_iter().map(|(bytes, part)| {
+        end += bytes;
+        (end, part)
+    });
+    (ended.collect(), head_bytes)
 }
 
 /// Whether the track that begins with `first` can be one of a file.
@@ -133,128 +187,4 @@ fn check(timeline: &Timeline, first: &Entry) -> Result<(), String> {
         }
     }
     Ok(())
-}
-
-/// One of the file's tracks.
-struct Lane {
-    id: Track,
-    rate: ClockRate,
-    silence: Option<Silence>,
-    /// In ticks on the movie's timeline, once it has begun.
-    end: Option<i64>,
-}
-
-impl Lane {
-    fn micros(&self, ticks: i64) -> i64 {
-        MediaTime::new(ticks, self.rate).micros()
-    }
-
-    fn ticks(&self, micros: i64) -> i64 {
-        MediaTime::new(micros, ClockRate::MICROS).to_rate(self.rate).ticks()
-    }
-
-    /// When a segment's first frame is shown, and when its last has been.
-    fn times(table: &SampleTable) -> Range<i64> {
-        let first = table.shown().next().unwrap_or(0);
-        first..first + table.duration()
-    }
-
-    /// The first frame that is shown from a date on, or else the segment's end.
-    fn frame_at(&self, (entry, table): (&Entry, &SampleTable), date: i64) -> i64 {
-        let times = Self::times(table);
-        let time = times.start
-            + self.ticks(date.saturating_sub(entry.segment.date).clamp(0, i32::MAX.into()));
-        table.shown().filter(|shown| *shown >= time).min().unwrap_or(times.end.max(time))
-    }
-}
-
-struct Writer<'a> {
-    timeline: &'a Timeline,
-    index: MovieIndex,
-    tracks: Vec<Lane>,
-    /// As in [`Layout`], counted from the first payload.
-    parts: Vec<(u64, Source)>,
-    /// What the movie's time is ahead of the current segments', and its end so far, in microseconds.
-    offset: i64,
-    end: i64,
-    last: Option<&'a Slot>,
-}
-
-impl<'a> Writer<'a> {
-    fn append(&mut self, (slot, tables): Tabled<'a>) {
-        let (dates, mut is_leader) = (&self.timeline.dates, true);
-        for (at, table) in tables.into_iter().enumerate() {
-            let lane = &self.tracks[at];
-            let Some((entry, mut table)) = self.timeline.entry(slot, lane.id).zip(table) else {
-                self.fill(at, self.tracks[at].ticks(self.end));
-                continue;
-            };
-            let times = Lane::times(&table);
-            let end = self
-                .timeline
-                .cut(entry)
-                .map_or(times.end, |_| lane.frame_at((entry, &table), dates.end));
-            match self.last {
-                _ if !is_leader => {}
-                None => self.offset = -lane.micros(lane.frame_at((entry, &table), dates.start)),
-                Some(last) if !slot.follows(last) => {
-                    self.offset = self.end - lane.micros(times.start)
-                }
-                Some(_) => {}
-            }
-            let movie_end = lane.micros(end) + self.offset;
-            if std::mem::take(&mut is_leader) || movie_end > self.end + OUTLAST_MICROS {
-                self.end = movie_end;
-            }
-            if end < times.end {
-                table.truncate(end);
-            }
-            // Decoding starts at a keyframe.
-            if lane.end.is_some() || entry.segment.independent || self.last.is_none() {
-                let (offset, source) = (
-                    lane.ticks(self.offset),
-                    Source::Segment(entry.recording, lane.id, entry.segment.seq),
-                );
-                self.fill(at, times.start + offset);
-                self.add(at, (&table, offset), source);
-            }
-        }
-        self.last = Some(slot);
-    }
-
-    /// Adds silence up to `until` to audio that has begun: browsers would close the hole, and play it early.
-    fn fill(&mut self, at: usize, until: i64) {
-        let Lane { silence: Some(silence), end: Some(end), .. } = self.tracks[at] else { return };
-        let count = ((until - end) / i64::from(silence.samples)).clamp(0, SILENT_FRAMES_MAX);
-        if let Some(samples) =
-            Samples::repeat(Bytes::from_static(silence.payload), 0, count as usize, silence.samples)
-        {
-            self.add(at, (&samples.table(), end), Source::Repeated(silence.payload));
-        }
-    }
-
-    fn add(&mut self, at: usize, (table, offset): (&SampleTable, i64), source: Source) {
-        let position = self.parts.last().map_or(0, |(end, _)| *end);
-        self.index.append(at, table, offset, position);
-        self.parts.push((position + table.bytes(), source));
-        self.tracks[at].end = Some(Lane::times(table).end + offset);
-    }
-
-    fn finish(mut self) -> Option<Layout> {
-        let media_bytes = self.parts.last()?.0;
-        let head =
-            self.index.into_head(MediaTime::new(self.end, ClockRate::MICROS), media_bytes)?;
-        let (mut checksum, mut head_bytes) = (crc32fast::Hasher::new(), 0);
-        let place = |piece: Bytes| {
-            checksum.update(&piece);
-            head_bytes += piece.len() as u64;
-            (head_bytes, Source::Head(piece))
-        };
-        let head: Vec<_> = head.into_iter().filter(|piece| !piece.is_empty()).map(place).collect();
-        self.parts.iter_mut().for_each(|(end, _)| *end += head_bytes);
-        self.parts.reserve_exact(head.len());
-        self.parts.splice(..0, head);
-        self.parts.shrink_to_fit();
-        Some(Layout { parts: self.parts, head_bytes, checksum: checksum.finalize() })
-    }
 }

@@ -1,24 +1,22 @@
-//! Reads the sample tables of a timeline's segments: from `samples/`, or else from the segments.
+//! Reads the sample tables of a window's segments: from `samples/`, or else from the segments.
 
-use std::ops::Range;
 use std::sync::Arc;
 
-use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use futures_util::stream::BoxStream;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use headwater_access::log_limit::LogLimit;
 use headwater_media::StreamName;
 use headwater_media::fmp4::{SampleTable, Samples};
 use object_store::path::Path;
 
-use super::damaged;
-use crate::archive::Archive;
-use crate::index::{CHUNK_MICROS, RecordingId, Track};
-use crate::sample_file::Tables;
+use crate::archive::{Archive, REQUESTS_MAX};
+use crate::index::{Entry, Track};
+use crate::sample_file::{self, Tables};
 use crate::storage::StorageError;
 use crate::timeline::{Slot, Timeline};
 
 /// Slots, and sets of files, that are read ahead.
 const READ_AHEAD: usize = 4;
-/// A segment may begin this long before the date of its file.
-const EARLY_MICROS: i64 = 60_000_000;
 
 /// A slot, with a table for each of the tracks that it has.
 pub(super) type Tabled<'a> = (&'a Slot, Vec<Option<SampleTable>>);
@@ -33,46 +31,33 @@ pub(super) struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     /// All slots, in order.
-    pub(super) async fn read(
-        self,
-    ) -> Result<impl Stream<Item = Result<Tabled<'a>, StorageError>> + Send + Unpin, StorageError>
-    {
-        let period = |slot: &Slot| (slot.leader.recording, slot.leader.segment.date / CHUNK_MICROS);
-        let (mut batches, mut listing) = (Vec::new(), None::<(RecordingId, Vec<(i64, Path)>)>);
-        for slots in self.timeline.slots.chunk_by(|one, next| period(one) == period(next)) {
-            let (recording, number) = period(&slots[0]);
-            let (_, files) = match listing.take().filter(|(listed, _)| *listed == recording) {
-                Some(known) => listing.insert(known),
-                None => listing
-                    .insert((recording, self.archive.sample_files(self.name, recording).await?)),
-            };
-            let dates: Range<_> =
-                (number - 1) * CHUNK_MICROS..(number + 1) * CHUNK_MICROS + EARLY_MICROS;
-            let near = files.iter().filter(|(date, _)| dates.contains(date));
-            batches.push(self.load(slots, near.map(|(_, path)| path.clone()).collect()));
-        }
-        let slots = stream::iter(batches).buffered(READ_AHEAD).map_ok(move |(slots, tables)| {
-            let tabled: Vec<_> =
-                slots.iter().map(|slot| Ok(self.slot(slot, Arc::clone(&tables)))).collect();
-            stream::iter(tabled)
+    pub(super) fn read(self) -> BoxStream<'a, Result<Tabled<'a>, StorageError>> {
+        let is_alike = |one: &Slot, next: &Slot| one.leader.recording == next.leader.recording;
+        let recordings = self.timeline.slots.chunk_by(is_alike);
+        let loads: Vec<_> = recordings.map(|slots| self.load(slots)).collect();
+        let slots = stream::iter(loads).buffered(READ_AHEAD).map_ok(move |(slots, tables)| {
+            let numbers = stream::iter(0..slots.len());
+            numbers.map(move |at| Ok(self.slot(&slots[at], Arc::clone(&tables))))
         });
-        Ok(slots.try_flatten().try_buffered(READ_AHEAD).boxed())
+        slots.try_flatten().try_buffered(READ_AHEAD).boxed()
     }
 
-    async fn load(
-        self,
-        slots: &'a [Slot],
-        files: Vec<Path>,
-    ) -> Result<(&'a [Slot], Arc<Tables>), StorageError> {
-        let mut tables = Tables::default();
-        for file in files {
-            match self.archive.read(&file).await {
+    /// The tables for the slots of one recording.
+    async fn load(self, slots: &'a [Slot]) -> Result<(&'a [Slot], Arc<Tables>), StorageError> {
+        let indexes =
+            self.timeline.files.iter().filter(|file| file.recording == slots[0].leader.recording);
+        let files: Vec<_> = indexes.map(|file| sample_file::beside(self.name, file)).collect();
+        let read = |file: Path| async move { (self.archive.read(&file).await, file) };
+        let (mut reads, mut tables) =
+            (stream::iter(files).map(read).buffered(REQUESTS_MAX), Tables::default());
+        while let Some((read, file)) = reads.next().await {
+            match read {
                 Ok(bytes) => {
                     if tables.add(bytes).is_none() {
                         tracing::warn!(%file, "a file of sample tables is damaged, so its segments are read: delete it");
                     }
                 }
-                // It has just expired.
+                // Its index file is still open, or it could not be written.
                 Err(StorageError::NotFound) => {}
                 Err(error) => return Err(error),
             }
@@ -85,14 +70,24 @@ impl<'a> Reader<'a> {
         for track in self.tracks {
             let entry = self.timeline.entry(slot, *track);
             tables.push(match entry.map(|entry| (entry, known.get(entry))) {
-                Some((entry, None)) => {
-                    let file = entry.format.segment_file(&entry.segment);
-                    let segment = self.archive.get(self.name, entry.recording, &file).await?;
-                    Some(Samples::parse(&segment).ok_or_else(damaged)?.table())
-                }
+                Some((entry, None)) => self.table_in_segment(entry).await?,
                 other => other.and_then(|(_, table)| table),
             });
         }
         Ok((slot, tables))
+    }
+
+    /// `None` if the segment is missing or damaged, as the last ones before a power cut may be.
+    async fn table_in_segment(self, entry: &Entry) -> Result<Option<SampleTable>, StorageError> {
+        static LOSSES: LogLimit = LogLimit::new();
+        let (recording, file) = (entry.recording, entry.format.segment_file(&entry.segment));
+        let segment = match self.archive.get(self.name, recording, &file).await {
+            Err(StorageError::NotFound) => None,
+            read => Samples::parse(&read?),
+        };
+        if segment.is_none() && LOSSES.may_log() {
+            tracing::warn!(stream = %self.name, %recording, file, "a segment is missing or damaged, so an MP4 file lacks it");
+        }
+        Ok(segment.map(|samples| samples.table()))
     }
 }

@@ -1,116 +1,35 @@
-use std::time::Duration;
+use std::ops::Range;
 
 use futures_util::TryStreamExt as _;
-use headwater_media::codec::aac::AacConfig;
-use headwater_media::codec::h264::H264Config;
-use headwater_media::fmp4::init_section;
-use headwater_media::{ClockRate, Codec, ConfigVersion, PartPlan, TrackConfig};
-use object_store::memory::InMemory;
 
 use super::*;
+use crate::examples::{SEGMENT_MICROS, Stored, recording, selections, whole};
 use crate::filler::{self, Filler};
-use crate::index::{Entries, Entry, Format, RecordingId, Segment, Track, TrackKind};
+use crate::index::CHUNK_MICROS;
 use crate::sample_file;
 use crate::timeline::Selection;
 
-/// 8 frames of video, and 75 of audio.
-const SEGMENT_MICROS: i64 = 1_600_000;
 const SILENCE: &[u8] = &[0x21, 0x10, 0x04, 0x60, 0x8c, 0x1c];
 
-struct Stored {
-    archive: Arc<Archive>,
-    stream: StreamName,
-    entries: Vec<Entry>,
-    records: Vec<u8>,
-}
-
-fn recording() -> RecordingId {
-    RecordingId::at(WallTime(0))
-}
-
-fn init(format: &Format) -> Bytes {
-    let sps = b"\x67\x42\xc0\x0a\xd9\x04\x26\xc0\x44\0\0\x03\0\x04\0\0\x03\0\xc8\x3c\x48\x99\x20";
-    let [sps, pps] = [&sps[..], b"\x68\xcb\x83\xcb\x20"].map(|set| vec![Bytes::from_static(set)]);
-    let codec = match format.track {
-        TrackKind::Video => Codec::H264(H264Config::from_parameter_sets(sps, pps).unwrap()),
-        TrackKind::Audio => Codec::Aac(AacConfig::lc(48_000, 2).unwrap()),
-    };
-    let rate = ClockRate::new(format.rate).unwrap();
-    let parts = PartPlan::for_cadence(1_024, 1, rate, Duration::ZERO);
-    init_section(&TrackConfig { version: ConfigVersion(0), codec, rate, parts }).unwrap()
-}
-
 impl Stored {
-    /// Each frame is its track's name and its segment's number.
-    async fn new(tracks: &[(&str, &[u64])]) -> Self {
-        let archive = Arc::new(Archive::in_store(Arc::new(InMemory::new())));
-        let mut stored = Self {
-            archive,
-            stream: "cam".parse().unwrap(),
-            entries: Vec::new(),
-            records: Vec::new(),
-        };
-        for (name, numbers) in tracks {
-            let language = (*name == "audio-2").then(|| "de".into());
-            let format =
-                Arc::new(Format { language, ..Format::example(Track::parse(name).unwrap()) });
-            stored.put(&format.init_file(), init(&format)).await;
-            let (count, ticks) = if *name == "video" { (8, 18_000) } else { (75, 1_024) };
-            for &seq in *numbers {
-                let frames = Samples::repeat(
-                    format!("<{name} {seq}>").into(),
-                    seq * count * ticks,
-                    count as usize,
-                    ticks as u32,
-                );
-                let (media, date) =
-                    (frames.unwrap().into_fragment().unwrap(), seq as i64 * SEGMENT_MICROS);
-                let segment = Segment {
-                    seq,
-                    discontinuity: 0,
-                    date,
-                    start: date,
-                    lead: 0,
-                    duration: SEGMENT_MICROS,
-                    bytes: media.len() as u64,
-                    independent: true,
-                };
-                stored.records.extend(sample_file::record(&format, &segment, &media));
-                stored.put(&format.segment_file(&segment), media).await;
-                stored.entries.push(Entry {
-                    recording: recording(),
-                    format: Arc::clone(&format),
-                    segment,
-                });
-            }
-        }
-        stored
+    /// It keeps no section that it can do without.
+    async fn lay_out(&self, windows: Windows) -> Result<Mp4File, DownloadError> {
+        Mp4File::new(&self.archive, self.stream.clone(), windows, &mut |_| false).await
     }
 
-    async fn put(&self, file: &str, bytes: Bytes) {
-        self.archive.put(&self.stream, recording(), file, bytes).await.unwrap();
+    async fn layout(&self) -> Result<Mp4File, DownloadError> {
+        self.lay_out(Windows::new(self.select(whole()).await)).await
     }
 
-    async fn layout(&self, bytes_max: u64) -> Result<Arc<Layout>, DownloadError> {
-        let timeline = Timeline::new(
-            &[Entries::new(self.entries.clone())],
-            Selection::Recording(recording()),
-            0..i64::MAX,
-        );
-        Layout::new(&self.archive, &self.stream, &timeline, |bytes| bytes <= bytes_max)
-            .await
-            .map(Arc::new)
-    }
-
-    async fn read(&self, layout: &Arc<Layout>, range: Range<u64>) -> Result<Vec<u8>, StorageError> {
-        let pieces =
-            read(Arc::clone(&self.archive), self.stream.clone(), Arc::clone(layout), range);
+    async fn read(&self, file: &Mp4File, range: Range<u64>) -> Result<Vec<u8>, StorageError> {
+        let pieces = file.clone().read(Arc::clone(&self.archive), range, |bytes| bytes < 100_000);
         Ok(pieces.try_collect::<Vec<_>>().await?.concat())
     }
 
     async fn file(&self) -> Vec<u8> {
-        let layout = self.layout(u64::MAX).await.unwrap();
-        self.read(&layout, 0..layout.length()).await.unwrap()
+        let timeline = self.archive.timeline(&self.stream, whole(), WallTime(0)).await.unwrap();
+        let pieces = mp4(Arc::clone(&self.archive), self.stream.clone(), timeline).await.unwrap();
+        pieces.try_collect::<Vec<_>>().await.unwrap().concat()
     }
 }
 
@@ -121,7 +40,7 @@ fn count(file: &[u8], part: impl AsRef<[u8]>) -> usize {
 #[tokio::test]
 async fn every_range_is_that_of_the_whole_file_whose_index_comes_first() {
     let stored = Stored::new(&[("video", &[0, 1, 2, 3]), ("audio", &[0, 2, 3])]).await;
-    let (file, layout) = (stored.file().await, stored.layout(u64::MAX).await.unwrap());
+    let (file, layout) = (stored.file().await, stored.layout().await.unwrap());
     assert_eq!((&file[28..32], file.len() as u64), (&b"moov"[..], layout.length()));
     for (start, length) in (0..file.len()).step_by(37).zip([1, 2, 700, 5_000].into_iter().cycle()) {
         let end = file.len().min(start + length);
@@ -153,27 +72,61 @@ async fn a_file_has_the_audio_of_a_pause_every_language_and_silence_for_a_hole()
 async fn the_index_needs_no_segment_while_the_sample_tables_are_whole() {
     let stored = Stored::new(&[("video", &[0, 1]), ("audio", &[0, 1])]).await;
     let (tag, tables) =
-        (stored.layout(u64::MAX).await.unwrap().tag(), sample_file::encode(&stored.records));
+        (stored.layout().await.unwrap().tag(), sample_file::encode(&stored.records));
     for damaged in [Bytes::new(), tables.slice(1..), [&[0], &tables[1..]].concat().into()] {
-        stored.put(&sample_file::path("0-0"), damaged).await;
-        assert_eq!(stored.layout(u64::MAX).await.unwrap().tag(), tag);
+        stored.put(&sample_file::path("0000000000000-0"), damaged).await;
+        assert_eq!(stored.layout().await.unwrap().tag(), tag);
     }
     stored.put("video/1.m4s", "damaged".into()).await;
-    assert!(matches!(stored.layout(u64::MAX).await, Err(DownloadError::Storage(_))));
+    let rest = stored.file().await;
+    assert_eq!(
+        ["<video 0>", "<video 1>", "<audio 1>"].map(|frame| count(&rest, frame)),
+        [8, 0, 75]
+    );
 
-    stored.put(&sample_file::path("0-0"), tables).await;
-    let layout = stored.layout(u64::MAX).await.unwrap();
+    stored.put(&sample_file::path("0000000000000-0"), tables).await;
+    let layout = stored.layout().await.unwrap();
     assert_eq!(layout.tag(), tag);
-    assert!(stored.read(&layout, 0..layout.length()).await.is_err());
+    let error = stored.read(&layout, 0..layout.length()).await.unwrap_err();
+    assert!(error.to_string().contains("video/1.m4s"), "{error}");
 }
 
 #[tokio::test]
-async fn a_file_may_be_longer_than_a_day_as_long_as_its_index_fits() {
-    let numbers: Vec<_> = (0..25 * 3_600_000_000 / SEGMENT_MICROS as u64).collect();
-    let stored = Stored::new(&[("video", &numbers)]).await;
-    assert!(stored.layout(16 << 20).await.unwrap().memory() < 8 << 20);
-    let too_long = stored.layout(1 << 20).await;
-    assert!(matches!(too_long, Err(DownloadError::TooLong { minutes_max: 60..1_500 })));
+async fn a_day_more_takes_little_more_memory() {
+    let memory = async |hours: u64| {
+        let numbers: Vec<_> = (0..hours * 3_600_000_000 / SEGMENT_MICROS as u64).collect();
+        Stored::new(&[("video", &numbers)]).await.layout().await.unwrap().memory_to_read()
+    };
+    let (short, long) = (memory(3).await, memory(27).await);
+    assert!(short < 2 << 20 && long < short + (200 << 10), "{short} and {long}");
+}
+
+#[tokio::test]
+async fn a_file_is_the_same_wherever_its_windows_end() {
+    let stored = Stored::eventful().await;
+    for selection in selections() {
+        let one = stored.lay_out(Windows::new(stored.select(selection).await)).await.unwrap();
+        let expected = stored.read(&one, 0..one.length()).await.unwrap();
+        let windows = Windows::of_length(stored.select(selection).await, CHUNK_MICROS);
+        assert!(windows.count() > 2);
+        let file = stored.lay_out(windows).await.unwrap();
+        assert_eq!(file.tag(), one.tag());
+        let step = expected.len() / 7 + 1;
+        for (start, part) in (0..).step_by(step).zip(expected.chunks(step)) {
+            assert!(stored.read(&file, start..start + part.len() as u64).await.unwrap() == part);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_download_fails_rather_than_mix_two_versions_of_a_recording() {
+    let stored = Stored::eventful().await;
+    let windows = Windows::of_length(stored.select(whole()).await, CHUNK_MICROS);
+    let file = stored.lay_out(windows).await.unwrap();
+    stored.archive.expire(&stored.stream, WallTime(CHUNK_MICROS * 3 / 2), None).await.unwrap();
+    let error = stored.read(&file, 0..file.length()).await.unwrap_err();
+    assert!(error.to_string().contains("has changed"), "{error}");
+    assert!(stored.read(&file, file.length() / 2..file.length()).await.is_ok());
 }
 
 #[tokio::test]
@@ -201,5 +154,19 @@ async fn a_filler_is_made_from_its_query_within_bounds() {
     assert_eq!(make("still=7&at=0&ticks=4294967295").unwrap().payloads().len(), 8);
     for wrong in ["still=7&at=-1&ticks=1", "silence=ac-3-2&at=0&ticks=1", "at=0&ticks=1"] {
         assert!(make(wrong).is_none(), "{wrong}");
+    }
+}
+
+#[tokio::test]
+async fn a_clip_may_begin_milliseconds_from_a_segment_and_span_an_outage() {
+    let stored = Stored::new(&[("video", &[186, 187, 188, 189, 400, 401])]).await;
+    // The first of an index file.
+    let border = 188 * SEGMENT_MICROS;
+    for from in [-11_000, -1_000, 0, 1_000, 11_000].map(|micros| WallTime(border + micros)) {
+        let clip = Selection::Clip(from, WallTime(401 * SEGMENT_MICROS));
+        let layout = stored.lay_out(Windows::new(stored.select(clip).await)).await.unwrap();
+        let file = stored.read(&layout, 0..layout.length()).await.unwrap();
+        let frames = [186, 188, 189, 400, 401].map(|seq| count(&file, format!("<video {seq}>")));
+        assert_eq!(frames, [0, 8, 8, 8, 0], "{from:?}");
     }
 }

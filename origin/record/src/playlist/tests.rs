@@ -1,7 +1,9 @@
 use std::time::Duration;
 
+use headwater_media::WallTime;
+
 use super::*;
-use crate::index::{Entries, RecordingId, Segment};
+use crate::index::{Entries, Format, RecordingId, Segment};
 
 const LEAD_MICROS: i64 = 80_000;
 
@@ -117,8 +119,7 @@ fn every_audio_track_is_offered_with_its_language_and_is_silent_where_it_is_miss
         entries.extend([0, 2].map(|seq| entry(spoken("audio-2", "de"), seq)));
         entries.push(entry(spoken("audio-3", "\"\n#EXT"), 0));
     });
-    let text =
-        timeline.multivariant_of(&timeline.tracks(), |track| format!("{track}.m3u8")).unwrap();
+    let text = multivariant(&Survey::of(&timeline), |track| format!("{track}.m3u8")).unwrap();
     let media: Vec<_> = text.lines().filter_map(|line| Some(line.split_once("NAME=")?.1)).collect();
     assert_eq!(
         media,

@@ -2,6 +2,7 @@
 
 use headwater_config::Tree;
 use headwater_config::matches_any;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -47,7 +48,7 @@ impl Archives {
             .cloned()
     }
 
-    fn open(&self, to: &str) -> Result<Arc<Archive>, StorageError> {
+    pub(crate) fn open(&self, to: &str) -> Result<Arc<Archive>, StorageError> {
         let rule = self.rules().into_iter().find(|rule| rule.to.as_deref() == Some(to));
         let options = rule
             .ok_or_else(|| StorageError::Failed(format!("no [[record]] matches the stream or has to = {to:?} any more: add one, or stop the node and delete the recording in its spool folder")))?
@@ -62,18 +63,11 @@ impl Archives {
         Ok(archive)
     }
 
-    /// Like [`Self::storage_of`], for playing: a recording that may still grow must not pass for complete.
+    /// Where a stream's recordings are played from, if it has a rule. Fails while its state cannot be
+    /// read, since a recording that may still grow must not pass for complete.
     pub(crate) fn of(&self, stream: &StreamName) -> Result<Option<Arc<Archive>>, StorageError> {
         let state = STATES.get(&self.cluster.view().borrow(), stream);
         state.map_err(|error| StorageError::Failed(error.to_string()))?;
-        self.storage_of(stream)
-    }
-
-    /// Where a stream's recordings are, if it has a rule.
-    pub(crate) fn storage_of(
-        &self,
-        stream: &StreamName,
-    ) -> Result<Option<Arc<Archive>>, StorageError> {
         self.rule(stream).and_then(|rule| rule.to).map(|to| self.open(&to)).transpose()
     }
 
@@ -84,19 +78,9 @@ impl Archives {
         Ok(streams)
     }
 
-    /// All streams with recordings.
-    pub(crate) async fn streams(&self) -> Result<Vec<StreamName>, StorageError> {
-        let mut streams = Vec::new();
-        for rule in self.rules() {
-            let named = |error| {
-                StorageError::Failed(format!("{}: {error}", rule.to.as_deref().unwrap_or_default()))
-            };
-            let reached =
-                async { self.open(rule.to.as_deref().unwrap_or_default())?.check().await };
-            reached.await.map_err(named)?;
-            streams.extend(self.streams_of(&rule).await.map_err(named)?);
-        }
-        Ok(streams)
+    /// The location of each storage, once.
+    pub(crate) fn locations(&self) -> BTreeSet<String> {
+        self.rules().into_iter().filter_map(|rule| rule.to).collect()
     }
 
     /// Deletes what is older than `keep`. Every origin does, since a folder may be its own.

@@ -3,7 +3,7 @@
 mod announcer;
 mod archives;
 mod notices;
-mod owner;
+pub(crate) mod owner;
 
 use crate::UploadStatus;
 use crate::config::Recording;

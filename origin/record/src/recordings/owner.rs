@@ -153,6 +153,14 @@ async fn follow(
     Ok(recorder.inspect(|recorder| recorder.follow(state)))
 }
 
+/// A panic costs the recording a segment, which the operator is told.
+pub(crate) async fn outlive_panic(recorder: impl Future<Output = ()>, writer: &SpoolWriter) {
+    if AssertUnwindSafe(recorder).catch_unwind().await.is_err() {
+        writer.lose(INTERNAL_ERROR);
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+}
+
 impl Recorder {
     fn start(renditions: Arc<StreamRenditions>, writer: SpoolWriter, state: State) -> Self {
         let span = watch::Sender::new(state.span());
@@ -170,11 +178,7 @@ impl Recorder {
         tokio::spawn(async move {
             let has_ended = || renditions.broadcast().state() == BroadcastState::Ended;
             loop {
-                let recorded = AssertUnwindSafe(record(&renditions, &writer, span.subscribe()));
-                if recorded.catch_unwind().await.is_err() {
-                    writer.lose(INTERNAL_ERROR);
-                    tokio::time::sleep(RETRY_INTERVAL).await;
-                }
+                outlive_panic(record(&renditions, &writer, span.subscribe()), &writer).await;
                 let resumed = async { changes.wait_for(|span| span.until.is_none()).await.is_ok() };
                 if has_ended() || released.run_until_cancelled(resumed).await != Some(true) {
                     break;

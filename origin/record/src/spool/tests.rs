@@ -4,12 +4,14 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 
 use bytes::Bytes;
 use headwater_media::WallTime;
+use headwater_media::fmp4::Samples;
 use rustix::io::Errno;
 
 use super::*;
 use crate::archive::Archive;
 use crate::disk::{Listed, Space};
 use crate::index::{Chunk, TrackKind};
+use crate::recordings::owner::outlive_panic;
 use crate::storage::StorageError;
 
 const MEDIA_BYTES: usize = 10_000;
@@ -232,7 +234,12 @@ fn segment(seq: u64) -> (Format, Segment, Rope) {
         bytes: MEDIA_BYTES as u64,
         independent: true,
     };
-    (format, segment, Rope::new([Bytes::from("init"), vec![seq as u8; MEDIA_BYTES].into()]))
+    let fragment = |bytes: usize| {
+        let frame = Samples::repeat(vec![seq as u8; bytes].into(), seq * 90_000, 1, 90_000);
+        frame.unwrap().into_fragment().unwrap()
+    };
+    let boxes_bytes = fragment(1).len() - 1;
+    (format, segment, Rope::new([Bytes::from("init"), fragment(MEDIA_BYTES - boxes_bytes)]))
 }
 
 async fn write(writer: &SpoolWriter, numbers: std::ops::Range<u64>) {
@@ -548,4 +555,38 @@ async fn an_upload_that_panics_is_told_and_retried() {
     writer.finish().await;
     flush(&spool).await;
     assert_eq!(rig.stored("cam"), [0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_recorder_that_panics_is_told_and_its_recording_goes_on() {
+    let rig = Rig::new();
+    let spool = rig.open(ROOMY);
+    let writer = spool.writer(destination("cam"));
+    outlive_panic(async { panic!("a bug") }, &writer).await;
+    assert!(problem(&writer.queue).contains("internal error"));
+    outlive_panic(write(&writer, 1..2), &writer).await;
+    until(|| writer.queue.bytes() == 0).await;
+    assert_eq!((rig.stored("cam"), writer.queue.status().lost_segments), (vec![1], 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn sample_tables_that_cannot_be_written_cost_no_segment() {
+    let rig = Rig::new();
+    let (folder, spool) = (rig.recording_folder("cam").join("samples"), rig.open(ROOMY));
+    std::fs::create_dir_all(rig.recording_folder("cam")).unwrap();
+    std::fs::write(&folder, "").unwrap();
+    let writer = spool.writer(destination("cam"));
+    // The second begins another index file, which completes the tables of the first.
+    write(&writer, 299..300).await;
+    write(&writer, 599..600).await;
+    until(|| problem(&writer.queue).contains("retried")).await;
+    std::fs::remove_file(&folder).unwrap();
+    until(|| writer.queue.status() == UploadStatus::default()).await;
+    assert_eq!(files_below(&folder).len(), 1);
+
+    std::fs::remove_dir_all(&folder).unwrap();
+    std::fs::write(&folder, "").unwrap();
+    writer.finish().await;
+    flush(&spool).await;
+    assert_eq!((rig.stored("cam"), rig.finished.load(Ordering::SeqCst)), (vec![299, 599], 1));
 }

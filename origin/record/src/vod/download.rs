@@ -1,5 +1,6 @@
 //! MP4 files. A download is a session: it has a slot, and ends with its token.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use headwater_access::Ticket;
 use headwater_access::shares::{Allowance, Claim};
 use headwater_hls::service::{Ranged, range};
 use headwater_http::{Problem, params};
+use headwater_media::StreamName;
 use http::header::{
     ACCEPT_RANGES, CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE,
     ETAG, IF_RANGE, RANGE,
@@ -19,12 +21,14 @@ use http::header::{
 use http::{Method, StatusCode};
 
 use super::layouts::Key;
-use super::problems::{not_served, nothing_stored, too_long_for_a_file};
+use super::problems::{not_served, nothing_stored};
 use super::progress::Progress;
+use super::versions::Version;
 use super::{Visit, target};
+use crate::archive::Windows;
 use crate::config::RecordLimits;
-use crate::download::{self, Layout};
-use crate::{Archive, DownloadError, RecordingId, Selection, StorageError, Timeline};
+use crate::download::{MayKeep, Mp4File};
+use crate::{Archive, RecordingId, Selection, StorageError, Timeline};
 
 /// A player that seeks asks for the next range before its last request is seen to have ended.
 const SEEK_PATIENCE: Duration = Duration::from_secs(2);
@@ -33,48 +37,104 @@ const UNTIL: &str = "until";
 
 pub(super) async fn respond(visit: &Visit<'_>, archive: Arc<Archive>) -> Result<Response, Problem> {
     let header = |name| visit.parts.headers.get(name).and_then(|value| value.to_str().ok());
-    let (stream, mut wanted) = (&visit.target.stream, header(RANGE));
+    let (stream, wanted) = (&visit.target.stream, header(RANGE));
     let (selection, _) = target::select(visit.recordings, &visit.target, visit.parts)?;
-    let (versions, this) = (&visit.limits.versions, (visit.client, stream.clone(), selection));
+    let until = params::number(visit.parts, UNTIL, "a whole number")?;
+    let (versions, this) =
+        (&visit.limits.versions, (visit.client, stream.clone(), selection, until));
     let resumes = wanted.is_some_and(|range| !range.starts_with("bytes=0-"));
-    let until = params::number(visit.parts, UNTIL, "a whole number")?
-        .or_else(|| versions.of(&this).filter(|_| resumes));
+    let is_head = visit.parts.method == Method::HEAD;
+    let begun = versions.of(&this).filter(|_| resumes);
+    let Version { mut until, tag: begun_tag } = begun.unwrap_or(Version { until, tag: None });
+
+    let slot = take_slot(visit, wanted.map_or(Duration::ZERO, |_| SEEK_PATIENCE)).await?;
+    let (turn, progress) = (visit.limits.turn(visit.client).await?, Progress::of(visit, selection));
+    let mut windows = Windows::new(visit.select(&archive, selection, &turn).await?);
+    windows.end_after(until.unwrap_or(i64::MAX));
+    let mut memory = visit.claim(&windows, 0).await?;
+    let mut end = windows.read_last(&archive).await.map_err(not_served)?;
+    let last = end.settled().last().ok_or_else(nothing_stored)?.leader.segment.date;
+    let grows = until.is_none() && !progress.is_complete(&end);
+    if grows {
+        until = Some(last);
+        // Each length of a growing file has other bytes, so a player gets an address for one.
+        if wanted.is_some() && !resumes {
+            if !is_head {
+                versions.begin(this, Version { until, tag: None });
+            }
+            return Ok(redirect(visit, last));
+        }
+        windows.end_after(last);
+        end.end_after(last);
+    }
+    // `HEAD` must not take one of the token's sessions.
+    let mut ticket = None;
+    if !is_head {
+        let opened = visit.context.access.start_download(&visit.viewer).await;
+        ticket = Some(opened.map_err(|refusal| visit.refused(&refusal))?);
+    }
+    let mut may_keep = visit.limits.spare_memory(visit.client, visit.memory())?;
+    let file = lay_out(visit, &archive, (windows, end), &mut may_keep).await?;
+    visit.memory().resize(&mut memory, file.memory_to_read())?;
+
+    let tag = file.tag();
+    let is_same = header(IF_RANGE).or(begun_tag.as_deref()).map_or(!grows, |known| known == tag);
+    if !resumes && !is_head {
+        versions.begin(this, Version { until, tag: Some(tag) });
+    }
+    let (mut response, bytes) =
+        head_of(&file, wanted.filter(|_| is_same), &file_name(stream, selection));
+    if let Some(ticket) = ticket {
+        let pieces = file.read(archive, bytes, may_keep);
+        *response.body_mut() = Body::from_stream(while_allowed(pieces, ticket, [slot, memory]));
+    }
+    Ok(response)
+}
+
+async fn take_slot(visit: &Visit<'_>, patience: Duration) -> Result<Claim, Problem> {
     let slots = Allowance {
         total: visit.context.startup.section::<RecordLimits>().downloads.into(),
         share: visit.context.config().section::<RecordLimits>().client_downloads.into(),
     };
-    let patience = wanted.map_or(Duration::ZERO, |_| SEEK_PATIENCE);
-    let slot = visit.limits.download(visit.client, slots, patience).await?;
-    let (turn, progress) = (visit.limits.turn(visit.client).await?, Progress::of(visit, selection));
-    let (mut timeline, mut memory) = visit.timeline(&archive, selection, &turn).await?;
-    until.into_iter().for_each(|date| timeline.end_after(date));
-    let last = timeline.settled().last().ok_or_else(nothing_stored)?.leader.segment.date;
-    let grows = until.is_none() && !progress.is_complete(&timeline);
-    if until.is_none() && !resumes && visit.parts.method != Method::HEAD {
-        versions.begin(this, grows.then_some(last));
+    visit.limits.download(visit.client, slots, patience).await
+}
+
+fn redirect(visit: &Visit<'_>, until: i64) -> Response {
+    let query = visit.parts.uri.query().map(|query| format!("{query}&")).unwrap_or_default();
+    let location = format!("{}?{query}{UNTIL}={until}", visit.target.file);
+    ([(CACHE_CONTROL, "no-store")], Redirect::temporary(&location)).into_response()
+}
+
+/// `end` is the last window.
+async fn lay_out(
+    visit: &Visit<'_>,
+    archive: &Archive,
+    (windows, end): (Windows, Timeline),
+    may_keep: &mut impl MayKeep,
+) -> Result<Mp4File, Problem> {
+    let (layouts, stream) = (&visit.limits.layouts, &visit.target.stream);
+    let key = Key::new(stream, &windows, &end);
+    drop(end);
+    if let Some(known) = layouts.get(&key) {
+        return Ok(known);
     }
-    if grows {
-        // Each length of a growing file has other bytes, so a player gets an address for one.
-        if wanted.is_some() && !resumes {
-            let query =
-                visit.parts.uri.query().map(|query| format!("{query}&")).unwrap_or_default();
-            let location = format!("{}?{query}{UNTIL}={last}", visit.target.file);
-            return Ok(
-                ([(CACHE_CONTROL, "no-store")], Redirect::temporary(&location)).into_response()
-            );
-        }
-        timeline.end_after(last);
-        wanted = wanted.filter(|_| header(IF_RANGE).is_some());
-    }
-    // `HEAD` must not take one of the token's sessions.
-    let mut ticket = None;
-    if visit.parts.method != Method::HEAD {
-        let opened = visit.context.access.start_download(&visit.viewer).await;
-        ticket = Some(opened.map_err(|refusal| visit.refused(&refusal))?);
-    }
-    let layout = lay_out(visit, &archive, timeline, &mut memory).await?;
-    let (length, tag) = (layout.length(), layout.tag());
-    let wanted = wanted.filter(|_| header(IF_RANGE).is_none_or(|known| known == tag));
+    let file =
+        Mp4File::new(archive, stream.clone(), windows, may_keep).await.map_err(not_served)?;
+    layouts.insert(key, file.clone(), visit.memory().for_layouts());
+    Ok(file)
+}
+
+fn file_name(stream: &StreamName, selection: Selection) -> String {
+    let id = match selection {
+        Selection::Recording(id) | Selection::Dvr(id, _) => id,
+        Selection::Clip(from, _) => RecordingId::at(from),
+    };
+    format!("{}-{id}.mp4", stream.as_str().replace('/', "-"))
+}
+
+/// The answer to a `Range`, without its body, and the bytes of the file that this has.
+fn head_of(file: &Mp4File, wanted: Option<&str>, name: &str) -> (Response, Range<u64>) {
+    let length = file.length();
     let (status, bytes, content_range) =
         match wanted.map_or(Ranged::Whole, |wanted| range(wanted, length)) {
             Ranged::Whole => (StatusCode::OK, 0..length, None),
@@ -83,64 +143,19 @@ pub(super) async fn respond(visit: &Visit<'_>, archive: Arc<Archive>) -> Result<
                 (StatusCode::PARTIAL_CONTENT, bytes, Some([(CONTENT_RANGE, text)]))
             }
             Ranged::Unsatisfiable => {
-                let headers = [(CONTENT_RANGE, format!("bytes */{length}"))];
-                return Ok((StatusCode::RANGE_NOT_SATISFIABLE, headers).into_response());
+                let text = format!("bytes */{length}");
+                (StatusCode::RANGE_NOT_SATISFIABLE, 0..0, Some([(CONTENT_RANGE, text)]))
             }
         };
-    let id = match selection {
-        Selection::Recording(id) | Selection::Dvr(id, _) => id,
-        Selection::Clip(from, _) => RecordingId::at(from),
-    };
-    let name = format!("attachment; filename=\"{}-{id}.mp4\"", stream.as_str().replace('/', "-"));
     let headers = [
         (CONTENT_TYPE, "video/mp4".into()),
-        (CONTENT_DISPOSITION, name),
+        (CONTENT_DISPOSITION, format!("attachment; filename=\"{name}\"")),
         (CONTENT_LENGTH, (bytes.end - bytes.start).to_string()),
         (ACCEPT_RANGES, "bytes".into()),
-        (ETAG, tag),
+        (ETAG, file.tag()),
         (CACHE_CONTROL, "no-store".into()),
     ];
-    let file = download::read(archive, stream.clone(), layout, bytes);
-    let body = ticket.map_or_else(Body::empty, |ticket| {
-        Body::from_stream(while_allowed(file, ticket, [slot, memory]))
-    });
-    Ok((status, headers, content_range, body).into_response())
-}
-
-/// `claim` holds the timeline's memory, and afterwards the layout's.
-async fn lay_out(
-    visit: &Visit<'_>,
-    archive: &Archive,
-    timeline: Timeline,
-    claim: &mut Claim,
-) -> Result<Arc<Layout>, Problem> {
-    let (memory, stream) = (visit.memory(), &visit.target.stream);
-    let key = Key::new(stream, &timeline);
-    let layout = match visit.limits.layouts.get(&key) {
-        Some(known) => known,
-        None => {
-            let (mut held, mut shortage) = (0, None);
-            let fits = |bytes| {
-                let bytes = timeline.memory() + bytes;
-                let is_possible = bytes <= memory.for_requests().share;
-                if is_possible && std::mem::replace(&mut held, bytes) != bytes {
-                    shortage = memory.resize(claim, bytes).err();
-                }
-                is_possible && shortage.is_none()
-            };
-            let made = Layout::new(archive, stream, &timeline, fits).await;
-            let layout = Arc::new(made.map_err(|error| match error {
-                DownloadError::TooLong { minutes_max, .. } => {
-                    shortage.unwrap_or_else(|| too_long_for_a_file(minutes_max / 2))
-                }
-                other => not_served(other),
-            })?);
-            visit.limits.layouts.insert(key, &layout, memory.for_layouts());
-            layout
-        }
-    };
-    memory.resize(claim, layout.memory())?;
-    Ok(layout)
+    ((status, headers, content_range, ()).into_response(), bytes)
 }
 
 /// Fails when the ticket ends, so that the client sees an incomplete file. The slot is free after the

@@ -12,6 +12,7 @@ use tokio::time::timeout;
 use super::layouts::Layouts;
 use super::problems;
 use super::versions::Versions;
+use crate::download::MayKeep;
 
 /// Requests that read from storage at once.
 const READS_MAX: usize = 128;
@@ -123,6 +124,18 @@ impl Limits {
     ) -> Result<Claim, Problem> {
         let claim = self.memory.take_within(client, bytes, memory.for_requests(), WAIT_TIMEOUT);
         claim.await.map_err(out_of_memory)
+    }
+
+    /// Memory that a download can do without. It gets none that would leave less than half free.
+    pub(super) fn spare_memory(
+        &self,
+        client: ClientId,
+        memory: Memory,
+    ) -> Result<impl MayKeep + use<>, Problem> {
+        let Allowance { total, share } = memory.for_requests();
+        let half = Allowance { total: total / 2, share: share / 2 };
+        let mut claim = self.memory.take(client, 0, half).map_err(out_of_memory)?;
+        Ok(move |bytes| claim.resize(bytes, half).is_ok())
     }
 }
 

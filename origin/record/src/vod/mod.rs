@@ -23,7 +23,8 @@ use std::collections::HashSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::{Archive, DownloadError, Selection, Timeline};
+use crate::archive::{SelectedFiles, Windows};
+use crate::{Archive, Selection};
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
@@ -34,7 +35,7 @@ use headwater_access::{Action, Protocol, Refusal, Viewer};
 use http::request::Parts;
 
 use self::limits::{Limits, Memory};
-use self::problems::{not_found, not_served, storage_failed};
+use self::problems::{not_found, storage_failed};
 use self::target::Target;
 use headwater_http::Peer;
 use headwater_http::body_guard::Guard;
@@ -117,7 +118,7 @@ impl<'a> Visit<'a> {
         }
         match self.target.recording.filter(|_| self.target.file.contains('/')) {
             Some(recording) => segment::respond(self, &archive, recording).await,
-            None => playlist::respond(self, &archive).await,
+            None => playlist::respond(self, archive).await,
         }
     }
 
@@ -125,33 +126,32 @@ impl<'a> Visit<'a> {
         Memory(self.context.startup.section::<RecordLimits>().playlist_memory.0)
     }
 
-    /// The selection's timeline, and the memory that is reserved for it and a playlist.
-    async fn timeline(
+    /// The index files that the selection needs.
+    async fn select(
         &self,
         archive: &Archive,
         selection: Selection,
         turn: &Turn,
-    ) -> Result<(Timeline, Claim), Problem> {
-        let (memory, config) = (self.memory(), self.context.config());
+    ) -> Result<SelectedFiles, Problem> {
+        let config = self.context.config();
         let storages: HashSet<_> = config.list::<Record>().iter().map(|rule| &rule.to).collect();
-        archive.limit_cache(memory.for_indexes() / storages.len().max(1) as u64);
+        archive.limit_cache(self.memory().for_indexes() / storages.len().max(1) as u64);
 
-        let slot = self.limits.read(turn).await?;
-        let (stream, now) = (&self.target.stream, self.context.clock.now());
-        let files = archive.select(stream, selection, now, memory.for_requests().share).await;
-        let files = files.map_err(|error| match error {
-            DownloadError::TooLong { minutes_max, .. } if self.target.is_download() => {
-                problems::too_long_for_a_file(minutes_max)
-            }
-            other => not_served(other),
-        })?;
-        drop(slot);
-        let claim = self.limits.memory(self.client, files.memory(), memory).await?;
-        let slot = self.limits.read(turn).await?;
-        let entries = files.read().await.map_err(not_served)?;
-        drop(slot);
-        // The claim goes along, since the task outlives a client that disconnects.
-        let made = tokio::task::spawn_blocking(move || (entries.into_timeline(), claim));
-        made.await.map_err(|error| problems::not_made(&error))
+        let _slot = self.limits.read(turn).await?;
+        let files = archive.select(&self.target.stream, selection, self.context.clock.now());
+        files.await.map_err(storage_failed)
+    }
+
+    /// Reserves the memory to read one window after another, and at least `bytes_min`.
+    async fn claim(&self, windows: &Windows, bytes_min: u64) -> Result<Claim, Problem> {
+        let bytes = windows.memory().saturating_add(windows.memory_to_read());
+        let share = self.memory().for_requests().share;
+        if bytes <= share {
+            self.limits.memory(self.client, bytes.max(bytes_min), self.memory()).await
+        } else if self.target.is_download() {
+            Err(problems::too_long_for_a_file(windows.minutes_within(share)))
+        } else {
+            Err(problems::too_long(Some(windows.minutes_within(share))))
+        }
     }
 }

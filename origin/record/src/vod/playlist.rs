@@ -1,21 +1,45 @@
 //! The playlists of recordings, clips and DVR.
 
-use crate::Archive;
-use crate::index::Track;
+use std::sync::Arc;
+
 use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
+use futures_util::TryStreamExt as _;
+use headwater_access::shares::Turn;
 use headwater_http::Problem;
+use headwater_http::body_guard::guarded;
 use http::Method;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 
-use super::problems::{not_made, nothing_stored};
+use super::problems::{not_made, not_served, nothing_stored, too_long};
 use super::progress::Progress;
 use super::{Held, Visit, target};
-use headwater_http::body_guard::guarded;
+use crate::archive::{SelectedFiles, Windows};
+use crate::index::Track;
+use crate::playlist::{LongPlaylist, multivariant};
+use crate::survey::Survey;
+use crate::{Archive, Selection};
 
 const PLAYLIST: &str = "application/vnd.apple.mpegurl";
 
-pub(super) async fn respond(visit: &Visit<'_>, archive: &Archive) -> Result<Response, Problem> {
+/// The playlist that a request asks for.
+struct Wanted {
+    /// `None` for the multivariant playlist.
+    track: Option<Track>,
+    /// What that puts before and after the names of the media playlists.
+    folder: String,
+    query: String,
+    progress: Progress,
+    turn: Turn,
+}
+
+impl Wanted {
+    fn multivariant(&self, survey: &Survey) -> Option<String> {
+        multivariant(survey, |track| format!("{}{track}.m3u8?{}", self.folder, self.query))
+    }
+}
+
+pub(super) async fn respond(visit: &Visit<'_>, archive: Arc<Archive>) -> Result<Response, Problem> {
     let target = &visit.target;
     let (selection, query) = target::select(visit.recordings, target, visit.parts)?;
     let track = match target.file.strip_suffix(".m3u8").and_then(Track::parse) {
@@ -25,25 +49,76 @@ pub(super) async fn respond(visit: &Visit<'_>, archive: &Archive) -> Result<Resp
     };
     let folder = folder(visit).await?;
     let turn = visit.limits.turn(visit.client).await?;
-    let progress = Progress::of(visit, selection);
-    let (timeline, mut claim) = visit.timeline(archive, selection, &turn).await?;
+    let wanted = Wanted { track, folder, query, progress: Progress::of(visit, selection), turn };
+    let files = visit.select(&archive, selection, &wanted.turn).await?;
+    let share = visit.memory().for_requests().share;
+    let body = match selection {
+        Selection::Dvr(..) if files.memory() > share => {
+            return Err(too_long(Some(files.minutes_within(share))));
+        }
+        // A player asks for video and audio together, and others need memory too.
+        Selection::Recording(_) | Selection::Clip(..) if files.memory() > share / 4 => {
+            by_windows(visit, archive, Windows::new(files), wanted).await?
+        }
+        _ => at_once(visit, &archive, files, wanted).await?,
+    };
+    Ok(([(CONTENT_TYPE, PLAYLIST), (CACHE_CONTROL, "no-store")], body).into_response())
+}
+
+async fn at_once(
+    visit: &Visit<'_>,
+    archive: &Archive,
+    files: SelectedFiles,
+    wanted: Wanted,
+) -> Result<Body, Problem> {
     let memory = visit.memory();
-    let render = move || -> Result<_, Problem> {
+    let mut claim = visit.limits.memory(visit.client, files.memory(), memory).await?;
+    let slot = visit.limits.read(&wanted.turn).await?;
+    let entries = files.read(archive).await.map_err(not_served)?;
+    drop(slot);
+    // The claim goes along, since the task outlives a client that disconnects.
+    let render = move || {
+        let timeline = entries.into_timeline();
         // For the first playlist too, so that a player is refused at once.
         memory.resize(&mut claim, timeline.memory() + timeline.playlist_bytes_max())?;
-        let text = match track {
-            Some(track) => timeline.playlist_of(track, progress.is_complete(&timeline)),
-            None => timeline.multivariant_of(&timeline.tracks(), |track| {
-                format!("{folder}{track}.m3u8?{query}")
-            }),
+        let text = match wanted.track {
+            Some(track) => timeline.playlist_of(track, wanted.progress.is_complete(&timeline)),
+            None => wanted.multivariant(&Survey::of(&timeline)),
         };
         drop(timeline);
         let text = text.ok_or_else(nothing_stored)?;
         claim.shrink_to(text.len() as u64);
-        Ok(guarded(Body::from(text), Held { _turn: turn, _memory: Some(claim) }))
+        Ok(guarded(Body::from(text), Held { _turn: wanted.turn, _memory: Some(claim) }))
     };
-    let body = tokio::task::spawn_blocking(render).await.map_err(|error| not_made(&error))??;
-    Ok(([(CONTENT_TYPE, PLAYLIST), (CACHE_CONTROL, "no-store")], body).into_response())
+    tokio::task::spawn_blocking(render).await.map_err(|error| not_made(&error))?
+}
+
+/// Reads the index twice: for the playlist's header, and while its segments are sent.
+async fn by_windows(
+    visit: &Visit<'_>,
+    archive: Arc<Archive>,
+    mut windows: Windows,
+    wanted: Wanted,
+) -> Result<Body, Problem> {
+    // Each takes seconds of CPU, so one client gets only a few at once.
+    let claim = visit.claim(&windows, visit.memory().for_requests().share / 4).await?;
+    let _slot = visit.limits.read(&wanted.turn).await?;
+    let end = windows.read_last(&archive).await.map_err(not_served)?;
+    let is_complete = wanted.progress.is_complete(&end);
+    if let Some(last) = end.settled().last().filter(|_| !is_complete) {
+        windows.end_after(last.leader.segment.date);
+    }
+    drop(end);
+    let survey = Survey::read(&archive, &windows).await.map_err(not_served)?;
+    let body = match wanted.track {
+        Some(track) => LongPlaylist::new(windows, &survey, track, is_complete).map(|playlist| {
+            Body::from_stream(playlist.read(archive).inspect_err(|error| {
+                tracing::warn!(%error, "a playlist ends early: its recording cannot be read");
+            }))
+        }),
+        None => wanted.multivariant(&survey).map(Body::from),
+    };
+    Ok(guarded(body.ok_or_else(nothing_stored)?, Held { _turn: wanted.turn, _memory: Some(claim) }))
 }
 
 /// The folder for the URIs of a multivariant playlist, with the viewer's pass.

@@ -44,7 +44,7 @@ fn part_length(minutes_max: Option<i64>) -> String {
     }
 }
 
-/// An MP4 file whose index would take more than one client's share of memory.
+/// An MP4 file of which one window would take more than one client's share of memory.
 pub(super) fn too_long_for_a_file(minutes_max: i64) -> Problem {
     let length = part_length(Some(minutes_max));
     not_one_file(format!(
@@ -67,7 +67,6 @@ pub(super) fn too_long(minutes_max: Option<i64>) -> Problem {
 pub(super) fn not_served(error: DownloadError) -> Problem {
     match error {
         DownloadError::Storage(error) => storage_failed(error),
-        DownloadError::TooLong { minutes_max, .. } => too_long(Some(minutes_max)),
         DownloadError::DamagedIndex { .. } => {
             let status = StatusCode::INTERNAL_SERVER_ERROR;
             Problem::new(status, "recording-damaged", "Recording damaged", error.to_string())

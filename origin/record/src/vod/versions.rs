@@ -1,5 +1,5 @@
-//! Which length of a growing MP4 file each client has begun to get. Each length has other bytes, so a
-//! download that is resumed at the same address needs the same one.
+//! Which version of an MP4 file each client has begun to get. A recording grows, and retention removes
+//! its start. Each version has other bytes, and not every client that resumes sends `If-Range`.
 
 use std::collections::VecDeque;
 
@@ -11,24 +11,32 @@ use crate::Selection;
 
 const DOWNLOADS_MAX: usize = 1_024;
 
-pub(super) type Download = (ClientId, StreamName, Selection);
+/// With the `until` of its address.
+pub(super) type Download = (ClientId, StreamName, Selection, Option<i64>);
 
-/// Each with the date of its last segment; the newest first.
+#[derive(Clone)]
+pub(super) struct Version {
+    /// The date of its last segment, unless the recording was complete.
+    pub(super) until: Option<i64>,
+    /// Its `ETag`, unless the client was redirected.
+    pub(super) tag: Option<String>,
+}
+
+/// The newest first.
 #[derive(Default)]
-pub(super) struct Versions(Mutex<VecDeque<(Download, i64)>>);
+pub(super) struct Versions(Mutex<VecDeque<(Download, Version)>>);
 
 impl Versions {
-    /// Notes that a download begins; with `None`, of a file that is complete.
-    pub(super) fn begin(&self, download: Download, until: Option<i64>) {
+    /// Notes that a download begins.
+    pub(super) fn begin(&self, download: Download, version: Version) {
         let mut known = self.0.lock();
         known.retain(|(other, _)| *other != download);
-        if let Some(until) = until {
-            known.push_front((download, until));
-            known.truncate(DOWNLOADS_MAX);
-        }
+        known.push_front((download, version));
+        known.truncate(DOWNLOADS_MAX);
     }
 
-    pub(super) fn of(&self, download: &Download) -> Option<i64> {
-        self.0.lock().iter().find(|(other, _)| other == download).map(|(_, until)| *until)
+    pub(super) fn of(&self, download: &Download) -> Option<Version> {
+        let known = self.0.lock();
+        known.iter().find(|(other, _)| other == download).map(|(_, version)| version.clone())
     }
 }
