@@ -10,7 +10,7 @@ function run(program, args, seconds = 0) {
 }
 
 /** The checksums of the decoded video of `input`, which may have options after it, and last `seconds`. */
-export async function pictures(input, seconds = 0) {
+export async function frameChecksums(input, seconds = 0) {
   const { stdout } = await run(
     'ffmpeg',
     `-nostdin -v error ${input} -map 0:v:0 -fps_mode passthrough -f framemd5 -`,

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { breaksIn, pictures } from '../lib/frames.mjs';
+import { breaksIn, frameChecksums } from '../lib/frames.mjs';
 import { startMediaMtx } from '../lib/mediamtx.mjs';
 import { startNode } from '../lib/node.mjs';
 import { countOr, secondsOr } from '../lib/options.mjs';
@@ -58,7 +58,7 @@ test('cameras of 2 Mb/s take no more CPU and memory than in MediaMTX', async (t)
   }));
   report('cameras', { cameras: urls.length, headwater: ours, mediamtx: theirs });
   assert.ok(await areAllPulled());
-  const played = await pictures(`-i ${headwater.url}/hls/cam-0/index.m3u8 -frames:v 100`);
-  assert.equal(breaksIn(played, await pictures(`-i ${file}`), 'a camera'), 0);
+  const played = await frameChecksums(`-i ${headwater.url}/hls/cam-0/index.m3u8 -frames:v 100`);
+  assert.equal(breaksIn(played, await frameChecksums(`-i ${file}`), 'a camera'), 0);
   assert.ok(ours.cpuPercent <= theirs.cpuPercent && ours.peakMegabytes <= theirs.peakMegabytes);
 });

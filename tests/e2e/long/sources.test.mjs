@@ -5,7 +5,7 @@ import { X509Certificate } from 'node:crypto';
 import fs from 'node:fs';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { assertTone, breaksIn, pictures } from '../lib/frames.mjs';
+import { assertTone, breaksIn, frameChecksums } from '../lib/frames.mjs';
 import { startMediaMtx } from '../lib/mediamtx.mjs';
 import { ports, startNode } from '../lib/node.mjs';
 import { secondsOr } from '../lib/options.mjs';
@@ -73,7 +73,7 @@ function publish(t, targets) {
 test('every protocol carries every frame, after a restart of either side too', async (t) => {
   ffmpeg(`-f lavfi -i testsrc2=s=640x360:r=${FRAME_RATE}:d=8 -f lavfi -i sine=440:d=8:r=48000 -ac 2
     -c:v libx264 -preset veryfast -profile:v baseline -g 25 -b:v 800k -c:a aac ${folder}/show.mp4`);
-  const sent = await pictures(`-i ${folder}/show.mp4`);
+  const sent = await frameChecksums(`-i ${folder}/show.mp4`);
   const [[tls, fingerprint], storage] = [selfSigned(), await startMinio(t)];
   const peer = await startMediaMtx(t, 'long-mediamtx', tls);
   const plain = await startMediaMtx(t, 'long-mediamtx-udp', { rtspTransports: ['udp'], hlsVariant: 'mpegts' });
@@ -137,7 +137,7 @@ test('every protocol carries every frame, after a restart of either side too', a
     const count = secondsOr(10) * FRAME_RATE;
     await Promise.all(
       inputs.map(async ([name, input]) => {
-        const frames = await pictures(`${input} -frames:v ${count}`, secondsOr(10));
+        const frames = await frameChecksums(`${input} -frames:v ${count}`, secondsOr(10));
         assert.deepEqual([frames.length, breaksIn(frames, sent, name)], [count, 0], `${name} ${phase}`);
         await assertTone(input, 440);
       }),
@@ -161,7 +161,7 @@ test('every protocol carries every frame, after a restart of either side too', a
   const { recordings } = await node.api('/api/v1/recordings?stream=rtsp');
   const frames = [];
   for (const { download } of recordings.toSorted((a, b) => a.id.localeCompare(b.id))) {
-    frames.push(...(await pictures(`-i ${node.url}${download}`, secondsOr(10))));
+    frames.push(...(await frameChecksums(`-i ${node.url}${download}`, secondsOr(10))));
   }
   figures.recorded = { frames: frames.length, breaks: breaksIn(frames, sent, 'the recording') };
   report('sources', figures);

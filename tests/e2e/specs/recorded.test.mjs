@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { after, before, test } from 'node:test';
 import { publishPattern, useFixture } from '../lib/fixture.mjs';
-import { assertTone, pictures, tracksOf } from '../lib/frames.mjs';
+import { assertTone, frameChecksums, tracksOf } from '../lib/frames.mjs';
 import { ports } from '../lib/node.mjs';
 import { openPlayer, servePlayers } from '../lib/players.mjs';
 import { Program } from '../lib/processes.mjs';
@@ -87,8 +87,8 @@ test('a recording has both languages while its video pauses, plays through that,
   assert.equal(stale.status, 200);
   fs.writeFileSync(`${folder}/talk.mp4`, Buffer.from(await stale.arrayBuffer()));
 
-  const sent = await pictures(`-i ${file}`);
-  assert.deepEqual(await pictures(`-i ${folder}/talk.mp4 -frames:v ${sent.length - 5}`), sent.slice(0, -5));
+  const sent = await frameChecksums(`-i ${file}`);
+  assert.deepEqual(await frameChecksums(`-i ${folder}/talk.mp4 -frames:v ${sent.length - 5}`), sent.slice(0, -5));
   const [, ...audio] = await tracksOf(`${folder}/talk.mp4`);
   assert.deepEqual(
     audio.map(({ tags, nb_frames: count }) => [tags.language, count > 500]),
@@ -110,7 +110,7 @@ test('a recording has both languages while its video pauses, plays through that,
   await wait('seeks', ({ ended, played }) => ended && played < 10);
 });
 
-test("a browser's VP8 is recorded with its picture, and pushed as H.264 and AAC", async (t) => {
+test("a browser's VP8 is recorded with its video, and pushed as H.264 and AAC", async (t) => {
   const args = `-nostdin -loglevel warning -listen 1 -i ${TARGET} -t 2 -c copy ${folder}/pushed.mkv`;
   const target = fixture.keep(new Program('recorded-target', 'ffmpeg', args.split(' ')));
   const publisher = await publishPattern(fixture, 'vp8', { codec: 'VP8', width: '320', height: '180' });
@@ -123,7 +123,7 @@ test("a browser's VP8 is recorded with its picture, and pushed as H.264 and AAC"
     'h264',
   ]);
   await publisher.context().close();
-  assert.ok(new Set(await pictures(`-i ${fixture.node.url}${path}`)).size > 30);
+  assert.ok(new Set(await frameChecksums(`-i ${fixture.node.url}${path}`)).size > 30);
   const { page, wait } = await play(t, 'hls.js', playlist);
   await wait('plays', ({ currentTime }) => currentTime > 2);
   assert.ok((await page.evaluate(() => window.counts().video)) > 10);
@@ -135,10 +135,10 @@ test("a rendition has its source's colours and aspect ratio", async () => {
     ['h264', 'libx264', 'bt2020nc', 'tv'],
     ['h265', x265, 'bt709', 'pc'],
   ]) {
-    const picture = '-f lavfi -i testsrc2=s=240x180:r=10,setsar=4/3';
+    const pattern = '-f lavfi -i testsrc2=s=240x180:r=10,setsar=4/3';
     const encoder = publish(
       `colours/${name}`,
-      `${picture} -c:v ${codec} -preset ultrafast -tune zerolatency -g 10 -colorspace ${matrix} -color_range ${range}`,
+      `${pattern} -c:v ${codec} -preset ultrafast -tune zerolatency -g 10 -colorspace ${matrix} -color_range ${range}`,
     );
     const url = `${fixture.node.url}/hls/colours/${name}/-/video-90p/index.m3u8`;
     await until(`${name} has a rendition`, async () => (await download(url)).includes('#EXTINF'), 40_000);

@@ -1,13 +1,15 @@
 // Sources and targets that ffmpeg and libsrt provide, for a node that has no ffmpeg. Its recordings show what arrives.
 import assert from 'node:assert/strict';
+import { createCipheriv } from 'node:crypto';
 import { once } from 'node:events';
 import fs from 'node:fs';
 import http from 'node:http';
 import { after, before, test } from 'node:test';
-import { assertTone, breaksIn, pictures, toneOf, tracksOf } from '../lib/frames.mjs';
+import { publishRtmp } from '../lib/encoders.mjs';
+import { assertTone, breaksIn, frameChecksums, toneOf, tracksOf } from '../lib/frames.mjs';
 import { ports, startNode } from '../lib/node.mjs';
 import { Program } from '../lib/processes.mjs';
-import { download, ffmpeg, scratchFolder } from '../lib/services.mjs';
+import { download, ffmpeg, scratchFolder, serve } from '../lib/services.mjs';
 import { until } from '../lib/wait.mjs';
 
 const folder = scratchFolder();
@@ -27,7 +29,7 @@ function serveFile({ url, headers }, response) {
 before(async () => {
   ffmpeg(`-f lavfi -i testsrc2=s=320x180:r=25:d=4 -f lavfi -i sine=440:d=4 -f lavfi -i sine=880:d=4 -map 0 -map 1 -map 2
     -c:v libx264 -preset veryfast -g 25 -b:v 300k -c:a aac -metadata:s:a:0 language=eng -metadata:s:a:1 language=deu ${SHOW}`);
-  fixture.sent = await pictures(`-i ${SHOW}`);
+  fixture.sent = await frameChecksums(`-i ${SHOW}`);
   fixture.server = http.createServer(serveFile);
   await once(fixture.server.listen(0, '127.0.0.1'), 'listening');
   fixture.web = `http://127.0.0.1:${fixture.server.address().port}`;
@@ -102,7 +104,7 @@ test('HLS in its usual forms, and MPEG-TS and FLV by HTTP, arrive frame for fram
   for (const name of names) {
     const file = await recorded(node, name);
     // The end of a file is the end of a connection, which may cost its last frames.
-    assert.deepEqual(await pictures(`-i ${file} -frames:v 90`), fixture.sent.slice(0, 90), name);
+    assert.deepEqual(await frameChecksums(`-i ${file} -frames:v 90`), fixture.sent.slice(0, 90), name);
     await assertTone(`-i ${file}`, 440);
   }
   const [, ...audio] = await tracksOf(`${folder}/languages.mp4`);
@@ -111,6 +113,94 @@ test('HLS in its usual forms, and MPEG-TS and FLV by HTTP, arrive frame for fram
     ['eng', 'deu'],
   );
   await assertTone(`-i ${folder}/languages.mp4`, 880, 1);
+});
+
+const untilSource = (node, stream, state, problem) =>
+  until(
+    `${stream} is ${state}, with ${problem}`,
+    async () => {
+      const source = (await node.api('/api/v1/sources')).sources.find((it) => it.stream === stream);
+      assert.equal(source.state, state, source.problem);
+      assert.match(source.problem ?? '', problem);
+      return true;
+    },
+    45_000,
+  );
+
+/** A live source at `/NAME/index`, with a key for each video segment. `faults[NAME]` matches the files that get 404. */
+async function serveLive(t, faults) {
+  ffmpeg(`-stream_loop 29 -i ${SHOW} -map 0:v -c copy -f segment -segment_time 1 ${folder}/video-%d.ts
+    -map 0:a:0 -c copy -f segment -segment_time 1 ${folder}/audio-%d.ts`);
+  const [began, key, newest] = [Date.now(), Buffer.alloc(16), {}];
+  const listed = (track, number) =>
+    `${track === 'video' ? `#EXT-X-KEY:METHOD=AES-128,URI="key-${number}",IV=0x${key.toString('hex')}\n` : ''}#EXTINF:1,\n${track}-${number}.ts\n`;
+  const server = await serve(({ url }) => {
+    const [, name, file] = url.split('/');
+    if (!faults[name]?.test('growth')) newest[name] = Math.floor((Date.now() - began) / 1000);
+    if (faults[name]?.test(file)) return { status: 404 };
+    if (file.startsWith('key')) return { body: key };
+    if (file.endsWith('.ts')) {
+      const [bytes, cipher] = [fs.readFileSync(`${folder}/${file}`), createCipheriv('aes-128-cbc', key, key)];
+      return { body: file.startsWith('audio') ? bytes : Buffer.concat([cipher.update(bytes), cipher.final()]) };
+    }
+    if (file === 'index') {
+      const audio = '#EXT-X-MEDIA:TYPE=AUDIO,GROUP-ID="a",NAME="English",LANGUAGE="en",URI="audio"';
+      return { body: `#EXTM3U\n${audio}\n#EXT-X-STREAM-INF:BANDWIDTH=1,AUDIO="a"\nvideo\n` };
+    }
+    const segments = [0, 1, 2, 3, 4, 5].map((at) => listed(file, newest[name] + at));
+    return { body: `#EXTM3U\n#EXT-X-TARGETDURATION:1\n#EXT-X-MEDIA-SEQUENCE:${newest[name]}\n${segments.join('')}` };
+  });
+  t.after(server.stop);
+  return server.url;
+}
+
+test('what fails within a live HLS source is named, and the stream goes on when the source does', async (t) => {
+  const cases = [
+    ['some', /video-\d*[05]\.ts/, 'connected', /a segment was skipped: the server does not have a segment/],
+    ['segments', /video-/, 'failed', /does not have a segment/],
+    ['keys', /key-/, 'failed', /does not have a key/],
+    ['audio', /audio-/, 'connected', /the audio in en is missing/],
+    ['stalled', /growth/, 'failed', /gets no new segments/],
+  ];
+  const faults = {};
+  const url = await serveLive(t, faults);
+  const node = await start(t, 'live', {
+    pulls: Object.fromEntries(cases.map(([name]) => [name, `${url}/${name}/index`])),
+  });
+  const attempt = async ([name, fault, state, problem]) => {
+    await untilSource(node, name, 'connected', /^$/);
+    faults[name] = fault;
+    await untilSource(node, name, state, problem);
+    delete faults[name];
+    await untilSource(node, name, 'connected', /^$|^[^;]*was skipped[^;]*$/);
+    const [from, to] = [2000, 5000].map((ms) => new Date(Date.now() + ms).toISOString());
+    const isStored = async () =>
+      Date.parse((await node.api(`/api/v1/recordings?stream=${name}`)).recordings[0].end) > Date.parse(to) + 2000;
+    await until(`${name} is recorded again`, isStored, 40_000);
+    fs.writeFileSync(`${folder}/${name}.mp4`, await download(`${node.url}/vod/${name}/clip.mp4?from=${from}&to=${to}`));
+    assert.ok(
+      breaksIn(await frameChecksums(`-i ${folder}/${name}.mp4`), fixture.sent, name) <= Number(name === 'some'),
+    );
+    await assertTone(`-i ${folder}/${name}.mp4`, 440);
+  };
+  await Promise.all(cases.map(attempt));
+});
+
+test('a WHIP server that dies is noticed and pushed to again, and a wrong path is named', async (t) => {
+  const far = await startNode('remotes-whip-server');
+  t.after(() => far.kill());
+  const node = await start(t, 'whip', { pushes: [`${far.url}/whip/copy`, `${fixture.web}/nowhere`] });
+  const encoder = publishRtmp('remotes-whip-encoder', node, 'live/show', { size: '160x90', gop: 30 });
+  t.after(() => encoder.kill());
+  const problemIn = async (section) =>
+    (await node.api('/api/v1/sources')).sources.find((it) => it.section === section).problem;
+  const hasVideo = async () => (await fetch(`${far.url}/hls/copy/index.m3u8`)).ok;
+  await until('the server has the stream', hasVideo);
+  await until('the path is named', async () => /no WHIP at this URL/.test(await problemIn(2)));
+  await far.program.kill();
+  await until('its death is noticed', async () => /nothing listens/.test(await problemIn(1)), 60_000);
+  await far.restart();
+  await until('the server has the stream again', hasVideo, 40_000);
 });
 
 test('SRT is pulled as a caller and as a listener, with its languages, and a wrong passphrase is named', async (t) => {
@@ -128,7 +218,7 @@ test('SRT is pulled as a caller and as a listener, with its languages, and a wro
   send('caller', `srt://127.0.0.1:${calling}?${PASSPHRASE}&connect_timeout=20000`);
   for (const name of ['caller', 'listener']) {
     const file = await recorded(node, name);
-    assert.equal(breaksIn(await pictures(`-i ${file}`), fixture.sent, name), 0);
+    assert.equal(breaksIn(await frameChecksums(`-i ${file}`), fixture.sent, name), 0);
     assert.deepEqual(
       (await tracksOf(file)).slice(1).map(({ tags }) => tags.language),
       ['eng', 'deu'],
@@ -151,7 +241,7 @@ test('targets get every frame, and one by RTMP gets silence for a stream without
   );
   await until('the targets have four seconds', () => targets.every(({ ended }) => ended === '0'), 35_000);
   for (const name of ['rtmp', 'srt']) {
-    assert.equal(breaksIn(await pictures(`-i ${folder}/${name}.mkv -frames:v 75`), fixture.sent, name), 0);
+    assert.equal(breaksIn(await frameChecksums(`-i ${folder}/${name}.mkv -frames:v 75`), fixture.sent, name), 0);
   }
   assert.equal(await toneOf(`-i ${folder}/rtmp.mkv`), 0);
 });

@@ -11,7 +11,7 @@ use url::Url;
 use super::client::{Client, PLAYLIST_BYTES_MAX};
 use super::playlist::{Listed, Location, MediaPlaylist, Playlist};
 use super::segment::{Unpacked, Unpacker, decrypt};
-use crate::remotes::TIMEOUT;
+use crate::remotes::{TIMEOUT, dial};
 
 /// Ten seconds at 100 Mb/s.
 const SEGMENT_BYTES_MAX: usize = 128 << 20;
@@ -21,11 +21,15 @@ const RELOAD_MIN: Duration = Duration::from_millis(200);
 const RETRY_PAUSE: Duration = Duration::from_millis(400);
 /// Segments in a row, or reloads, that may fail without ending the source.
 const FAILURES_MAX: u32 = 2;
+/// How long the operator is told of a skipped segment.
+const LOSS_SHOWN: Duration = Duration::from_secs(30);
 
 pub(super) struct Segment {
     pub(super) listed: Listed,
     pub(super) content: Unpacked,
     pub(super) bytes: usize,
+    /// Why an earlier one was skipped, if that was lately.
+    pub(super) loss: Option<String>,
 }
 
 /// Where a follower begins; see [`MediaPlaylist::start`].
@@ -49,6 +53,8 @@ pub(super) struct Follower<'a> {
     unpacker: Unpacker,
     init: Option<Location>,
     key: Option<(Url, [u8; 16])>,
+    /// When a segment was last skipped, and why.
+    loss: Option<(Instant, String)>,
 }
 
 impl<'a> Follower<'a> {
@@ -66,6 +72,7 @@ impl<'a> Follower<'a> {
             unpacker: Unpacker::default(),
             init: None,
             key: None,
+            loss: None,
         }
     }
 
@@ -77,6 +84,10 @@ impl<'a> Follower<'a> {
             .map_or_else(|| playlist.start(*extra, played.as_ref()), |next| playlist.resume(next));
         let last = playlist.segments.last().map(|last| (last.number, last.duration));
         let interval = last.map_or(Duration::ZERO, |(_, duration)| duration / 3);
+        if self.next.zip(playlist.segments.get(from)).is_some_and(|(next, new)| new.number > next) {
+            let cause = "it left the playlist before it was fetched: the link may be too slow";
+            self.loss = Some((Instant::now(), cause.into()));
+        }
         if from < playlist.segments.len() || self.next.is_none() {
             self.next = last.map(|(number, _)| number.saturating_add(1));
         }
@@ -99,8 +110,15 @@ impl<'a> Follower<'a> {
                     {
                         continue;
                     }
-                    Ok((content, bytes)) => return Ok(Some(Segment { listed, content, bytes })),
-                    Err(error) => error,
+                    Ok((content, bytes)) => {
+                        self.loss.take_if(|(at, _)| at.elapsed() > LOSS_SHOWN);
+                        let loss = self.loss.as_ref().map(|(_, cause)| cause.clone());
+                        return Ok(Some(Segment { listed, content, bytes, loss }));
+                    }
+                    Err(error) => {
+                        self.loss = Some((Instant::now(), dial::in_words(&error)));
+                        error
+                    }
                 },
                 None if self.has_ended => return Ok(None),
                 None => match self.reload().await {

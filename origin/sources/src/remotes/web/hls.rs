@@ -142,7 +142,7 @@ impl Lane {
     }
 
     async fn play(&mut self, sink: &Mutex<Sink>, segment: Segment) -> Result<(), PushError> {
-        let Segment { listed, content, bytes } = segment;
+        let Segment { listed, content, bytes, .. } = segment;
         let start = content.payloads.first().map_or(0, |(time, _)| *time);
         {
             let sink = &mut *sink.lock();
@@ -321,11 +321,13 @@ async fn play(
         }
     };
     let play = async {
-        let subject = format!("audio {}", lane.index);
+        let subject = format!("playlist {}", lane.index);
         while let Some(next) = queue.recv().await.and_then(Result::transpose) {
             match next {
                 Ok(segment) => {
-                    connection.note(&subject, None);
+                    let kind = if lane.index == 0 { "a" } else { "an audio" };
+                    let skipped = |cause| format!("{kind} segment was skipped: {cause}");
+                    connection.note(&subject, segment.loss.as_ref().map(skipped));
                     let identity = segment.listed.identity();
                     lane.play(sink, segment).await?;
                     if lane.index == 0 {
