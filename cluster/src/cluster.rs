@@ -123,7 +123,7 @@ impl Cluster {
     /// # Errors
     /// Each error names its remedy.
     pub async fn open(options: ClusterOptions) -> Result<Cluster, OpenError> {
-        Box::pin(open::open(options, None)).await
+        open::open(options, None).await
     }
 
     /// Like [`Self::open`]. On an origin, `application` gets the batches of [`Self::commit`].
@@ -134,7 +134,7 @@ impl Cluster {
         options: ClusterOptions,
         application: Arc<dyn Application>,
     ) -> Result<Cluster, OpenError> {
-        Box::pin(open::open(options, Some(application))).await
+        open::open(options, Some(application)).await
     }
 
     /// On an origin: commits a batch for the application, and returns its answer.

@@ -51,7 +51,7 @@ impl Cluster {
     /// There is no answer in time.
     pub async fn call_node(&self, node: NodeId, payload: Vec<u8>) -> Result<Vec<u8>, String> {
         let request = Request::Call { from: self.node(), for_leader: false, payload };
-        answer_in(Some(Box::pin(self.inner.request(node, &request, ORIGIN_TIMEOUT)).await))
+        answer_in(Some(self.inner.request(node, &request, ORIGIN_TIMEOUT).await))
     }
 
     async fn call(&self, for_leader: bool, payload: Vec<u8>) -> Result<Vec<u8>, String> {

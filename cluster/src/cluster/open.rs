@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant, SystemTime};
 
+use futures_util::future::BoxFuture;
 use openraft::{Config, Raft, SnapshotPolicy};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch as tokio_watch};
@@ -97,7 +98,16 @@ pub enum OpenError {
     Raft(String),
 }
 
-pub(super) async fn open(
+/// Boxed here, so that Raft is compiled in this crate alone.
+#[inline(never)]
+pub(super) fn open(
+    options: ClusterOptions,
+    application: Option<Arc<dyn Application>>,
+) -> BoxFuture<'static, Result<Cluster, OpenError>> {
+    Box::pin(open_node(options, application))
+}
+
+async fn open_node(
     options: ClusterOptions,
     application: Option<Arc<dyn Application>>,
 ) -> Result<Cluster, OpenError> {

@@ -5,6 +5,7 @@
 
 use std::time::{Duration, Instant};
 
+use futures_util::future::BoxFuture;
 use openraft::ReadPolicy;
 use openraft::errors::{ClientWriteError, LinearizableReadError, RaftError};
 
@@ -57,50 +58,58 @@ pub enum ProposeError {
     Stopped(String),
 }
 
+// What other crates await is boxed here, or each of them would compile its own copy.
 impl Inner {
     /// Proposes locally or through the leader.
-    pub(super) async fn propose(&self, command: Command) -> Result<Answer, ProposeError> {
-        if let Some(upstream) = self.upstream() {
-            return self.propose_as_relay(upstream, command).await;
-        }
-        if !self.is_understood(&command) {
-            return Err(ProposeError::TooOld);
-        }
-        let Ok(_permit) = self.proposals.try_acquire() else {
-            metrics::counter!("headwater_cluster_proposals_refused_total").increment(1);
-            return Err(ProposeError::TooBusy);
-        };
-        let started = Instant::now();
-        let request = Request::Propose(command);
-        let response =
-            self.at_leader(&request, started + self.options.timings.propose_within).await;
-        metrics::histogram!("headwater_cluster_propose_seconds")
-            .record(started.elapsed().as_secs_f64());
-        match response? {
-            Response::Answer(answer) => Ok(answer),
-            Response::TooBusy => Err(ProposeError::TooBusy),
-            Response::Failed(why) => Err(ProposeError::Stopped(why)),
-            _ => Err(ProposeError::NoQuorum),
-        }
+    #[inline(never)]
+    pub(super) fn propose(&self, command: Command) -> BoxFuture<'_, Result<Answer, ProposeError>> {
+        Box::pin(async move {
+            if let Some(upstream) = self.upstream() {
+                return self.propose_as_relay(upstream, command).await;
+            }
+            if !self.is_understood(&command) {
+                return Err(ProposeError::TooOld);
+            }
+            let Ok(_permit) = self.proposals.try_acquire() else {
+                metrics::counter!("headwater_cluster_proposals_refused_total").increment(1);
+                return Err(ProposeError::TooBusy);
+            };
+            let started = Instant::now();
+            let request = Request::Propose(command);
+            let response =
+                self.at_leader(&request, started + self.options.timings.propose_within).await;
+            metrics::histogram!("headwater_cluster_propose_seconds")
+                .record(started.elapsed().as_secs_f64());
+            match response? {
+                Response::Answer(answer) => Ok(answer),
+                Response::TooBusy => Err(ProposeError::TooBusy),
+                Response::Failed(why) => Err(ProposeError::Stopped(why)),
+                _ => Err(ProposeError::NoQuorum),
+            }
+        })
     }
 
     /// Waits until this replica has applied everything that was committed before this call.
-    pub(super) async fn linearizable(&self) -> Result<(), ProposeError> {
-        if let Some(upstream) = self.upstream() {
-            return self.linearizable_as_relay(upstream).await;
-        }
-        let deadline = Instant::now() + self.options.timings.propose_within;
-        let Response::Index(index) = self.at_leader(&Request::ReadIndex, deadline).await? else {
-            return Err(ProposeError::NoQuorum);
-        };
-        let mut view = self.view.clone();
-        let left = deadline.saturating_duration_since(Instant::now());
-        let applied = view.wait_for(|view| view.index() >= index);
-        match tokio::time::timeout(left, applied).await {
-            Ok(Ok(_)) => Ok(()),
-            Ok(Err(_)) => Err(ProposeError::Stopped("the state machine has stopped".into())),
-            Err(_) => Err(ProposeError::NoQuorum),
-        }
+    #[inline(never)]
+    pub(super) fn linearizable(&self) -> BoxFuture<'_, Result<(), ProposeError>> {
+        Box::pin(async move {
+            if let Some(upstream) = self.upstream() {
+                return self.linearizable_as_relay(upstream).await;
+            }
+            let deadline = Instant::now() + self.options.timings.propose_within;
+            let Response::Index(index) = self.at_leader(&Request::ReadIndex, deadline).await?
+            else {
+                return Err(ProposeError::NoQuorum);
+            };
+            let mut view = self.view.clone();
+            let left = deadline.saturating_duration_since(Instant::now());
+            let applied = view.wait_for(|view| view.index() >= index);
+            match tokio::time::timeout(left, applied).await {
+                Ok(Ok(_)) => Ok(()),
+                Ok(Err(_)) => Err(ProposeError::Stopped("the state machine has stopped".into())),
+                Err(_) => Err(ProposeError::NoQuorum),
+            }
+        })
     }
 
     /// Retries a request until the leader answers it.
@@ -211,27 +220,30 @@ impl Inner {
     }
 
     /// Sends a control request to one node.
-    pub(super) async fn request(
-        &self,
+    #[inline(never)]
+    pub(super) fn request<'a>(
+        &'a self,
         node: NodeId,
-        request: &Request,
+        request: &'a Request,
         within: Duration,
-    ) -> Response {
-        let address = self.address_of(node);
-        let link = self.links.to(Alpn::Control, node, &address);
-        if link.live().is_none() && link.wait(within).await.is_none() {
-            return Response::NotLeader { leader: None };
-        }
-        if link.live().is_some_and(|live| live.hello.protocol.1 < request.since()) {
-            return Response::Failed(format!("node {} is too old for this request", node.0));
-        }
-        match link.request(request, PRIORITY, CONTROL_MAX, within).await {
-            Ok(response) => response,
-            Err(error) => {
-                tracing::debug!(node = node.0, %error, "control request failed");
-                Response::NotLeader { leader: None }
+    ) -> BoxFuture<'a, Response> {
+        Box::pin(async move {
+            let address = self.address_of(node);
+            let link = self.links.to(Alpn::Control, node, &address);
+            if link.live().is_none() && link.wait(within).await.is_none() {
+                return Response::NotLeader { leader: None };
             }
-        }
+            if link.live().is_some_and(|live| live.hello.protocol.1 < request.since()) {
+                return Response::Failed(format!("node {} is too old for this request", node.0));
+            }
+            match link.request(request, PRIORITY, CONTROL_MAX, within).await {
+                Ok(response) => response,
+                Err(error) => {
+                    tracing::debug!(node = node.0, %error, "control request failed");
+                    Response::NotLeader { leader: None }
+                }
+            }
+        })
     }
 
     async fn locally(&self, request: Request) -> Response {

@@ -569,7 +569,7 @@ impl Access {
             Ok(Call::Identify(request)) => {
                 let policy = self.policy.load_full();
                 let verdict = match policy.check_complete() {
-                    Ok(()) => Box::pin(self.identifier.identify(&policy, &request)).await,
+                    Ok(()) => self.identifier.identify(&policy, &request).await,
                     Err(refusal) => Err(refusal),
                 };
                 serde_json::to_vec(&verdict)

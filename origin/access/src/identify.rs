@@ -3,6 +3,7 @@
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::net::IpAddr;
+use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -142,7 +143,17 @@ impl Identifier {
     }
 
     /// What the request's credentials allow. The caller applies the grant's limits.
-    pub(crate) async fn identify(&self, policy: &Policy, request: &AccessRequest) -> Verdict {
+    /// Boxed here, or each crate that authorizes would compile its own copy.
+    #[inline(never)]
+    pub(crate) fn identify<'a>(
+        &'a self,
+        policy: &'a Policy,
+        request: &'a AccessRequest,
+    ) -> Pin<Box<dyn Future<Output = Verdict> + Send + 'a>> {
+        Box::pin(self.check_credentials(policy, request))
+    }
+
+    async fn check_credentials(&self, policy: &Policy, request: &AccessRequest) -> Verdict {
         let (settings, credentials) = (&policy.settings, &request.credentials);
         if credentials.conflicting {
             return Err(

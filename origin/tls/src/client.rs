@@ -12,8 +12,8 @@ use http::{Request, Response};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::client::legacy::{Client, ResponseFuture};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use rustls::ClientConfig;
 use tokio::sync::OnceCell;
@@ -62,8 +62,14 @@ impl HttpsClient {
         let agent = HeaderValue::from_static(concat!("headwater/", env!("CARGO_PKG_VERSION")));
         request.headers_mut().insert(USER_AGENT, agent);
         move_login_to_header(&mut request)?;
-        Ok(pool.request(request).await?)
+        Ok(start(pool, request).await?)
     }
+}
+
+/// Not inlined, or each crate that sends a request would compile its own HTTP client.
+#[inline(never)]
+fn start(pool: &Pool, request: Request<Full<Bytes>>) -> ResponseFuture {
+    pool.request(request)
 }
 
 fn move_login_to_header<B>(request: &mut Request<B>) -> anyhow::Result<()> {
