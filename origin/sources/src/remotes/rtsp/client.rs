@@ -207,7 +207,8 @@ impl Client {
     /// Cancel-safe.
     pub(super) async fn read(&mut self) -> anyhow::Result<()> {
         let Some(socket) = &mut self.socket else { bail!(dial::CLOSED) };
-        self.input.reserve(READ_BYTES);
+        // The start of a packet that is left over must not double the buffer.
+        self.input.reserve(READ_BYTES.saturating_sub(self.input.len()).max(READ_BYTES / 4));
         ensure!(
             socket.read_buf(&mut self.input).await? > 0,
             "the camera has closed the connection"

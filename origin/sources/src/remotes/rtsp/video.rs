@@ -248,7 +248,8 @@ impl Video {
                 assembler.drain(Codec::H265)
             }
         };
-        self.frame.clear();
+        // Between frames, many cameras would each hold the space of a keyframe.
+        self.frame = Vec::new();
         self.is_in_fragment = false;
         for mut frame in frames {
             if let Ok(ParsedFrame { config, stamp, .. }) = &mut frame {
