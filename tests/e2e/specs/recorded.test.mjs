@@ -8,7 +8,7 @@ import { ports } from '../lib/node.mjs';
 import { openPlayer, servePlayers } from '../lib/players.mjs';
 import { Program } from '../lib/processes.mjs';
 import { download, ffmpeg, scratchFolder, send } from '../lib/services.mjs';
-import { until } from '../lib/wait.mjs';
+import { OUT, until } from '../lib/wait.mjs';
 
 const folder = scratchFolder();
 const TARGET = `rtmp://127.0.0.1:${await ports()}/live/key`;
@@ -147,4 +147,30 @@ test("a rendition has its source's colours and aspect ratio", async () => {
     assert.deepEqual([video.color_space, video.color_range, aspect[0] / aspect[1]], [matrix, range, 16 / 9]);
     await encoder.kill();
   }
+});
+
+test('the page offers parts of a long recording in local time, and names a storage that fails', async (t) => {
+  const context = await fixture.browser.newContext({ timezoneId: 'Europe/Berlin' });
+  t.after(() => context.close());
+  const page = await context.newPage();
+  const recording = {
+    stream: 'cam/gate',
+    id: 'month',
+    state: 'recording',
+    start: '2027-01-01T08:00:00Z',
+    end: '2027-01-31T12:00:00Z',
+    download: '/whole.mp4',
+  };
+  const json = { recordings: [recording], total: 1, problems: ['s3://media: the storage does not answer'] };
+  await page.route('**/api/v1/recordings', (route) => route.fulfill({ json }));
+  await page.goto(`${fixture.node.url}/recordings`);
+  await page.getByText('s3://media: the storage does not answer').waitFor();
+  const address = async () => decodeURIComponent(await page.getByText('Download MP4').getAttribute('href'));
+  assert.equal(await address(), '/vod/cam/gate/clip.mp4?from=2027-01-31T11:00:00.000Z&to=2027-01-31T12:00:00.000Z');
+  await page.getByLabel('From').fill('2027-01-10T00:30');
+  await page.getByLabel('Length').selectOption('1 day');
+  assert.match(await address(), /from=2027-01-09T23:30:00.000Z&to=2027-01-10T23:30:00.000Z/);
+  await page.screenshot({ path: `${OUT}/recordings-long.png` });
+  await page.getByLabel('Length').selectOption('All of it');
+  assert.equal(await address(), '/whole.mp4');
 });
