@@ -107,6 +107,12 @@ impl Broadcast {
         self.shared.changes.send_if_modified(set);
     }
 
+    /// Whether its groups are [hollow](Group::is_hollow) while it is dormant.
+    #[doc(hidden)]
+    pub fn set_asleep(&self, is_asleep: bool) {
+        self.shared.dormancy.is_asleep.store(is_asleep, Ordering::Relaxed);
+    }
+
     /// Wakes it. For users without a cursor, who repeat this every few seconds.
     pub fn note_use(&self) {
         if !self.shared.dormancy.was_used.load(Ordering::Relaxed) {

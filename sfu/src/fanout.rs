@@ -38,7 +38,9 @@ impl Feed {
         while let Some((first, end)) = groups.last()
             && (!first.header().independent || *end == 0)
         {
-            let Some(group) = earlier.next() else { return Some(Vec::new()) };
+            let Some(group) = earlier.next().filter(|group| !group.is_hollow()) else {
+                return Some(Vec::new());
+            };
             groups.push((Arc::clone(group), group.len()));
         }
         let frames = groups.iter().rev().flat_map(|(group, end)| {
@@ -99,7 +101,8 @@ impl Feeds {
         let id = self.next_id;
         self.next_id += 1;
         // A video feed starts at the live edge; each viewer gets the backlog at its own pace.
-        let newest = track.newest().filter(|_| track.kind() == MediaKind::Video);
+        let newest =
+            track.newest().filter(|group| track.kind() == MediaKind::Video && !group.is_hollow());
         let position = newest.map(|group| (Arc::clone(&group), group.len()));
         let start =
             position.as_ref().map_or(Start::Newest, |(group, end)| Start::At(group.seq(), *end));

@@ -88,8 +88,8 @@ impl Cursor {
         let changes = shared.changes.subscribe();
         let position = match start {
             Start::Next => match shared.window.load().last() {
-                Some(newest) => Position::After(newest.seq()),
-                None => Position::Before(Start::Oldest),
+                Some(newest) if !newest.is_hollow() => Position::After(newest.seq()),
+                _ => Position::Before(Start::Oldest),
             },
             other => Position::Before(other),
         };
@@ -143,6 +143,7 @@ impl Cursor {
 
     fn find_group(&self) -> Option<(Arc<Group>, u32, u64)> {
         let window = self.shared.window.load();
+        let window = window.rsplit(|group| group.is_hollow()).next()?;
         match self.position {
             Position::Before(Start::Newest) => {
                 let independent = window.iter().rev().find(|group| group.header().independent);

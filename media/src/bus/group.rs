@@ -5,6 +5,8 @@ use std::any::Any;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
+use bytes::Bytes;
+
 use crate::frame::Frame;
 use crate::id::{DiscontinuitySeq, Epoch, GroupSeq};
 use crate::time::{MediaTime, WallTime};
@@ -83,6 +85,7 @@ pub struct Group {
     /// 0 while open, else 1 + the final number of frames.
     ended: AtomicU32,
     incomplete: AtomicBool,
+    is_hollow: bool,
     bytes: AtomicU64,
 }
 
@@ -94,13 +97,14 @@ fn bucket_and_offset(index: u32) -> (usize, usize) {
 }
 
 impl Group {
-    pub(super) fn new(header: GroupHeader) -> Self {
+    pub(super) fn new(header: GroupHeader, is_hollow: bool) -> Self {
         Self {
             header,
             buckets: [const { OnceLock::new() }; BUCKETS],
             len: AtomicU32::new(0),
             ended: AtomicU32::new(0),
             incomplete: AtomicBool::new(false),
+            is_hollow,
             bytes: AtomicU64::new(0),
         }
     }
@@ -143,6 +147,13 @@ impl Group {
         self.incomplete.load(Ordering::Acquire)
     }
 
+    /// Whether only its first frame has a payload, since its broadcast was asleep. Its times and sizes
+    /// are true. Cursors pass over it.
+    #[must_use]
+    pub fn is_hollow(&self) -> bool {
+        self.is_hollow
+    }
+
     /// Payload bytes so far.
     #[must_use]
     pub fn bytes(&self) -> u64 {
@@ -177,7 +188,7 @@ impl Group {
     }
 
     /// Appends a frame. Only the track's writer calls this, and never after [`Self::close`].
-    pub(super) fn push(&self, frame: Frame, arrived: Option<WallTime>) -> bool {
+    pub(super) fn push(&self, mut frame: Frame, arrived: Option<WallTime>) -> bool {
         let index = self.len.load(Ordering::Relaxed);
         let (bucket, offset) = bucket_and_offset(index);
         let Some(cell) = self.buckets.get(bucket) else { return false };
@@ -185,6 +196,9 @@ impl Group {
             (0..(FIRST_BUCKET as usize) << bucket).map(|_| OnceLock::new()).collect()
         });
         let size = frame.payload.len() as u64;
+        if self.is_hollow && index > 0 {
+            frame.payload = Bytes::new();
+        }
         let slot = FrameSlot { frame, arrived, derived: Mutex::new(None) };
         if slots.get(offset).is_none_or(|cell| cell.set(slot).is_err()) {
             return false;

@@ -6,7 +6,8 @@ use bytes::Bytes;
 use super::*;
 use crate::broadcast::{AddTrackError, Broadcast, BroadcastState};
 use crate::codec::opus::OpusConfig;
-use crate::codec::{Codec, MediaKind};
+use crate::codec::vp8::Vp8Config;
+use crate::codec::{Codec, MediaKind, Resolution};
 use crate::frame::Frame;
 use crate::id::{ConfigVersion, DiscontinuitySeq, Epoch, GroupSeq, StreamName, TrackName};
 use crate::limits::BusLimits;
@@ -314,4 +315,41 @@ fn a_dormant_broadcast_keeps_what_follows_its_newest_keyframe_until_it_is_used()
     broadcast.note_use();
     assert!(!broadcast.is_dormant() && broadcast.take_use() && !broadcast.take_use());
     assert_eq!(write(4, true), [2, 3, 4]);
+}
+
+#[test]
+fn a_broadcast_that_was_asleep_has_true_measures_and_goes_on_at_a_keyframe() {
+    let broadcast = broadcast();
+    let mut writers =
+        [(TrackName::video(), MediaKind::Video), (TrackName::audio(), MediaKind::Audio)]
+            .map(|(name, kind)| broadcast.add_track(name, kind).unwrap());
+    let codec = Codec::Vp8(Vp8Config { resolution: Resolution { width: 16, height: 16 } });
+    let config = Arc::new(TrackConfig { codec, ..TrackConfig::clone(&header(0).config) });
+    let mut write = |seq, independent| {
+        let video = GroupHeader { independent, config: Arc::clone(&config), ..header(seq) };
+        for (writer, header) in writers.iter_mut().zip([video, header(seq)]) {
+            writer.begin_group(header).unwrap();
+            (0..2).for_each(|index| writer.append(frame(seq, index, 10)).unwrap());
+        }
+    };
+    broadcast.set_asleep(true);
+    broadcast.set_dormant(true);
+    write(1, true);
+    let tracks = broadcast.tracks();
+    let group = tracks[0].newest().unwrap();
+    assert_eq!([0, 1].map(|index| group.frame(index).unwrap().payload.len()), [10, 0]);
+    assert_eq!((group.bytes(), group.end().micros()), (20, 2_000_000));
+
+    broadcast.note_use();
+    let starts = [Start::Newest, Start::Oldest, Start::Next, Start::At(GroupSeq(1), 1)];
+    let mut cursors: Vec<_> =
+        tracks.iter().flat_map(|track| starts.map(|start| track.read(start))).collect();
+    write(2, false);
+    assert!(!tracks.iter().any(Track::is_ready));
+    assert!(cursors.iter_mut().all(|cursor| cursor.try_next().is_none()));
+    write(3, true);
+    for mut cursor in cursors {
+        let Some(Item::Group { group, skipped: 0 }) = cursor.try_next() else { panic!("no group") };
+        assert_eq!((group.seq().0, group.frame(1).unwrap().payload.len()), (3, 10));
+    }
 }

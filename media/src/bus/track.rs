@@ -175,11 +175,17 @@ impl Track {
         *self.shared.changes.borrow()
     }
 
-    /// Waits for the track's first group. Returns false if the track ends without one.
+    /// Whether a cursor that starts now finds a group.
+    #[must_use]
+    pub fn is_ready(&self) -> bool {
+        self.shared.window.load().last().is_some_and(|newest| !newest.is_hollow())
+    }
+
+    /// Waits for the track's first group that is not hollow. Returns false if the track ends without one.
     pub async fn ready(&self) -> bool {
         let mut changes = self.shared.changes.subscribe();
-        let ready = |finished: &bool| *finished || !self.window().is_empty();
-        changes.wait_for(ready).await.is_ok() && !self.window().is_empty()
+        let ready = |finished: &bool| *finished || self.is_ready();
+        changes.wait_for(ready).await.is_ok() && self.is_ready()
     }
 
     /// Changes when a part completes (see [`PartPlan`]), a group begins or ends, or the track ends.

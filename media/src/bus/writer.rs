@@ -97,7 +97,9 @@ impl TrackWriter {
             cached.for_each(|group| group.forget_derived());
             self.derived_from = window.last().map_or(header.seq, |last| last.seq());
         }
-        let group = Arc::new(Group::new(header));
+        let last = window.last().map(Arc::as_ref);
+        let is_hollow = self.shared.dormancy.hollows(&header, last, self.shared.has_users());
+        let group = Arc::new(Group::new(header, is_hollow));
         let mut kept: Vec<_> = self.within_limits(&window).to_vec();
         if kept.len() < window.len() && !self.shared.dropped.load().is_empty() {
             self.shared.dropped.store(Arc::default());

@@ -28,6 +28,9 @@ section! {
         /// With more sources than this that are pulled "always", those that nobody uses are dormant: each
         /// keeps one keyframe interval of media, and its first HLS viewer waits for a segment.
         awake_sources: u32 = 8, in (0, 100_000);
+        /// With more than this, a dormant source that nobody has used for an hour is asleep: it keeps only
+        /// its newest keyframe, and its first viewer waits for the next.
+        ready_sources: u32 = 32, in (0, 100_000);
     }
 }
 
@@ -108,7 +111,12 @@ fn check_fingerprint(text: Option<&str>) -> Result<(), String> {
 pub const SCHEMA: Schema = Schema {
     add,
     check,
-    reloaded: &["ingest.backup_after", "ingest.hand_back", "limits.awake_sources"],
+    reloaded: &[
+        "ingest.backup_after",
+        "ingest.hand_back",
+        "limits.awake_sources",
+        "limits.ready_sources",
+    ],
 };
 
 fn add(config: &mut Tree) {

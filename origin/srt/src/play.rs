@@ -118,15 +118,8 @@ fn choose(broadcast: &Broadcast) -> Vec<(Track, Arc<TrackConfig>)> {
 
 /// Waits for a playable track. Returns false if there will be none.
 async fn wait_for_tracks(broadcast: &Broadcast, watch: &mut BroadcastWatch) -> bool {
-    let deadline = tokio::time::Instant::now() + TRACKS_WAIT;
-    for kind in [MediaKind::Video, MediaKind::Audio] {
-        let track = broadcast.tracks().iter().find(|track| track.kind() == kind).cloned();
-        if let Some(track) = track
-            && tokio::time::timeout_at(deadline, track.ready()).await.is_err()
-        {
-            tracing::debug!(stream = %broadcast.name(), track = %track.name(), "not ready yet");
-        }
-    }
+    broadcast.note_use();
+    wait_for_announced(broadcast).await;
     while choose(broadcast).is_empty() {
         if broadcast.state() == BroadcastState::Ended {
             return false;
@@ -142,8 +135,25 @@ async fn wait_for_tracks(broadcast: &Broadcast, watch: &mut BroadcastWatch) -> b
             open = watch.changed() => if !open { return false },
             () = tokio::time::sleep(TRACK_CHECK_INTERVAL) => {}
         }
+        // Tracks that start late do so together.
+        if !choose(broadcast).is_empty() {
+            wait_for_announced(broadcast).await;
+        }
     }
     true
+}
+
+/// Waits up to [`TRACKS_WAIT`] for the first video and audio tracks to start.
+async fn wait_for_announced(broadcast: &Broadcast) {
+    let deadline = tokio::time::Instant::now() + TRACKS_WAIT;
+    for kind in [MediaKind::Video, MediaKind::Audio] {
+        let track = broadcast.tracks().iter().find(|track| track.kind() == kind).cloned();
+        if let Some(track) = track
+            && tokio::time::timeout_at(deadline, track.ready()).await.is_err()
+        {
+            tracing::debug!(stream = %broadcast.name(), track = %track.name(), "not ready yet");
+        }
+    }
 }
 
 async fn read(broadcast: &Broadcast, output: &Output) -> Result<(), MuxError> {

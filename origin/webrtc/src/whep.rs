@@ -70,7 +70,10 @@ pub(crate) async fn play(
     let configured = || context.config().target_latency(stream);
     let target = target.map(|ms| Duration::from_millis(ms.into())).or_else(configured);
     let mut found = context.streams.find(stream);
-    let wait = if found.is_none() { wait.max(context.streams.demand(stream)) } else { wait };
+    let has_started = |broadcast: &Broadcast| broadcast.tracks().iter().any(Track::is_ready);
+    let is_pending = !found.as_ref().is_some_and(has_started);
+    let on_demand = if is_pending { context.streams.demand(stream) } else { Duration::ZERO };
+    let wait = wait.max(on_demand);
     let take_slot = || {
         request
             .service
@@ -87,7 +90,10 @@ pub(crate) async fn play(
         false => errors::no_such_stream(stream),
     })?;
     step("wait-for-tracks");
-    let may_wait_long = wait > TRACKS_WAIT && broadcast.tracks().is_empty();
+    // A source that is asleep, or has just connected, begins at its next keyframe.
+    broadcast.note_use();
+    let wait = if on_demand.is_zero() { wait } else { wait.max(KEYFRAME_WAIT_LONG) };
+    let may_wait_long = wait > TRACKS_WAIT && !has_started(&broadcast);
     let slot = may_wait_long.then(take_slot).transpose()?;
     wait_for_tracks(&broadcast, context.clock, wait.max(TRACKS_WAIT)).await;
     drop(slot);
@@ -178,7 +184,8 @@ async fn wait_for_tracks(broadcast: &Broadcast, clock: Clock, timeout: Duration)
 
 /// Time since the capture of the oldest buffered frame; zero if there is none.
 fn age(tracks: &[Track], clock: Clock) -> Duration {
-    let first = |track: &Track| track.window().first().map(|group| group.header().wall);
+    let first =
+        |track: &Track| Some(track.window().iter().find(|group| !group.is_hollow())?.header().wall);
     let oldest = tracks.iter().filter_map(first).min();
     let micros = oldest.map_or(0, |wall| clock.now().micros_since(wall));
     Duration::from_micros(u64::try_from(micros).unwrap_or_default())

@@ -282,7 +282,8 @@ async fn send_group(
 ) -> Result<(), Refusal> {
     let not_found = || Refusal::new(RefusalCode::NotFound);
     let track = broadcast.track(&request.track).ok_or_else(not_found)?;
-    let group = track.group(request.group).filter(|group| !group.is_incomplete());
+    let group =
+        track.group(request.group).filter(|group| !group.is_incomplete() && !group.is_hollow());
     let group = group.ok_or_else(not_found)?;
     let final_len = group.final_len();
     let len = final_len.unwrap_or_else(|| group.len());

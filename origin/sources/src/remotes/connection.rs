@@ -9,8 +9,8 @@ use headwater_tls::Fingerprint;
 use parking_lot::Mutex;
 use schemars::JsonSchema;
 use serde::Serialize;
-use tokio::time::Instant;
 
+use super::dormancy::Usage;
 use crate::remote_url::RemoteUrl;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -76,8 +76,7 @@ pub(super) struct Connection {
     status: Mutex<Status>,
     /// Names the last segment of a live HLS source that was played, so that a retry repeats none.
     pub(super) last_segment: Mutex<Option<(u64, String)>>,
-    /// When somebody last used a source's stream.
-    pub(super) last_use: Mutex<Option<Instant>>,
+    pub(super) usage: Mutex<Usage>,
 }
 
 impl Connection {
@@ -86,7 +85,7 @@ impl Connection {
             remote,
             status: Mutex::default(),
             last_segment: Mutex::default(),
-            last_use: Mutex::default(),
+            usage: Mutex::default(),
         }
     }
 

@@ -7,44 +7,65 @@ use headwater_config::{Tree, When};
 use headwater_media::Broadcast;
 use tokio::time::Instant;
 
-use super::{Connection, Sources, State};
+use super::{Connection, Sources};
 use crate::config::{Pull, SourceLimits};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Longer than an HLS player goes without a request.
 const LINGER: Duration = Duration::from_secs(60);
+/// A stream that is looked at now and then still starts at once.
+const SLEEP_AFTER: Duration = Duration::from_secs(3_600);
 
-/// Wakes the broadcast when it is dropped, since another publisher may go on with it.
-struct Resting(Broadcast);
+/// How a source's stream is used.
+#[derive(Default)]
+pub(super) struct Usage {
+    /// While the source publishes it.
+    broadcast: Option<Broadcast>,
+    last: Option<Instant>,
+}
 
-impl Drop for Resting {
-    fn drop(&mut self) {
-        self.0.set_dormant(false);
+impl Usage {
+    /// Call it before the first frame, so that many sources take no more memory at their start.
+    pub(super) fn begin(&mut self, broadcast: Broadcast, config: &Tree) {
+        self.broadcast = Some(broadcast);
+        self.update(config);
+    }
+
+    fn update(&mut self, config: &Tree) {
+        let Some(broadcast) = &self.broadcast else { return };
+        self.last = broadcast.take_use().then(Instant::now).or(self.last);
+        let unused = self.last.map_or(Duration::MAX, |at| at.elapsed());
+        let may_sleep = count(config) > config.section::<SourceLimits>().ready_sources as usize;
+        broadcast.set_asleep(unused > SLEEP_AFTER && may_sleep);
+        broadcast.set_dormant(unused > LINGER && applies(config));
     }
 }
 
-fn has_many(config: &Tree) -> bool {
-    let count = config.list::<Pull>().iter().filter(|rule| rule.when == When::Always).count();
-    count > config.section::<SourceLimits>().awake_sources as usize
+/// Wakes the broadcast when it is dropped, since another publisher may go on with it.
+struct WakeOnDrop<'a>(&'a Connection);
+
+impl Drop for WakeOnDrop<'_> {
+    fn drop(&mut self) {
+        if let Some(broadcast) = self.0.usage.lock().broadcast.take() {
+            broadcast.set_dormant(false);
+        }
+    }
+}
+
+fn count(config: &Tree) -> usize {
+    config.list::<Pull>().iter().filter(|rule| rule.when == When::Always).count()
+}
+
+/// Whether the node has so many sources that unused ones are dormant.
+pub(super) fn applies(config: &Tree) -> bool {
+    count(config) > config.section::<SourceLimits>().awake_sources as usize
 }
 
 /// Runs beside one connection to the source, and never returns.
 pub(super) async fn follow_use(sources: &Sources, connection: &Connection) {
-    let mut resting = None;
+    let _wake = WakeOnDrop(connection);
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
-        if resting.is_none() && connection.state() == State::Connected {
-            resting = sources
-                .context
-                .streams
-                .owned(&connection.remote.stream)
-                .map(|(broadcast, _)| Resting(broadcast));
-        }
-        if let Some(Resting(broadcast)) = &resting {
-            let mut last_use = connection.last_use.lock();
-            *last_use = broadcast.take_use().then(Instant::now).or(*last_use);
-            let is_unused = last_use.is_none_or(|at| at.elapsed() > LINGER);
-            broadcast.set_dormant(is_unused && has_many(&sources.context.config()));
-        }
+        connection.usage.lock().update(&sources.context.config());
     }
 }

@@ -55,6 +55,7 @@ const RETRY_DENIED_MAX: Duration = Duration::from_secs(30);
 #[derive(PartialEq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct PullRule {
+    /// It connects or wakes for its first viewer, who therefore waits longer at any node.
     waits_for_viewers: bool,
 }
 
@@ -65,8 +66,10 @@ impl Rule for PullRule {
     const IS_OPTIONAL: bool = true;
 
     fn all_of(config: &Tree) -> Vec<(StreamName, Self)> {
+        let may_be_dormant = dormancy::applies(config);
         let rule = |pull: &Pull| {
-            Some((pull.stream.clone()?, Self { waits_for_viewers: pull.when == When::Watched }))
+            let waits_for_viewers = pull.when == When::Watched || may_be_dormant;
+            Some((pull.stream.clone()?, Self { waits_for_viewers }))
         };
         config.list().iter().filter_map(rule).collect()
     }

@@ -19,7 +19,8 @@ use headwater_media::{StreamName, Track};
 use tokio::sync::mpsc;
 
 use super::{
-    CALL_PREFIX, Connection, PullRule, Sources, State, dormancy, rtmp, rtsp, srt, web, webrtc,
+    CALL_PREFIX, Connection, Direction, PullRule, Sources, State, dormancy, rtmp, rtsp, srt, web,
+    webrtc,
 };
 use crate::redundancy::{on_air, published_tracks};
 use crate::remote_url::RemoteProtocol;
@@ -120,6 +121,11 @@ impl Sources {
         };
         let session = self.context.sessions.open(info)?;
         let publisher = self.context.streams.publish(stream, &session).await?;
+        if connection.remote.direction == Direction::Pull(When::Always)
+            && let Some((broadcast, _)) = self.context.streams.owned(stream)
+        {
+            connection.usage.lock().begin(broadcast, &self.context.config());
+        }
         connection.connected();
         Ok((publisher, session))
     }

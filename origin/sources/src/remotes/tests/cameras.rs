@@ -499,3 +499,14 @@ async fn damaged_packets_are_no_panic() {
         .await;
     assert_eq!(urls(&camera.requests.lock(), "PLAY").len(), 1);
 }
+
+#[tokio::test]
+async fn a_camera_is_asleep_from_its_start_and_is_no_problem() {
+    let address = Camera::default().listen().await.address;
+    let limits = "[limits]\nawake_sources = 0\nready_sources = 0";
+    let puller = Puller::with(&format!("from = 'rtsp://{address}/main'\n{limits}")).await;
+    let newest = || puller.broadcast()?.track(&TrackName::video())?.newest();
+    puller.until(|source| newest().is_some() && source["problem"].is_null()).await;
+    assert!(newest().unwrap().is_hollow());
+    expect_video(&puller, 3 * GOP).await;
+}

@@ -1,0 +1,90 @@
+// The first user of a source that is asleep, at its origin and at a relay. Each has a source of its own.
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import { launch, open, waitForAudio, waitForFrames } from '../lib/browser.mjs';
+import { assertTone, breaksIn, frameChecksums } from '../lib/frames.mjs';
+import { startNode } from '../lib/node.mjs';
+import { Program } from '../lib/processes.mjs';
+import { download, downloadText, ffmpeg, scratchFolder, send } from '../lib/services.mjs';
+import { until } from '../lib/wait.mjs';
+
+const folder = scratchFolder();
+const PLACES = ['origin', 'relay'];
+const STREAMS = ['recorded', ...PLACES.flatMap((place) => ['hls', 'srt', 'whep'].map((use) => `${place}-${use}`))];
+const fixture = {};
+
+before(async () => {
+  // Keyframes are further apart than viewers of other streams wait.
+  ffmpeg(
+    `-f lavfi -i testsrc2=s=160x90:r=10:d=8 -f lavfi -i sine=440:d=8 -c:v libx264 -preset ultrafast -g 80 -c:a aac ${folder}/show.mp4`,
+  );
+  fixture.sent = await frameChecksums(`-i ${folder}/show.mp4`);
+  [fixture.far, fixture.browser] = await Promise.all([startNode('asleep-far'), launch()]);
+  const args = `-nostdin -v warning -re -stream_loop 99 -i ${folder}/show.mp4 -c copy -f flv rtmp://127.0.0.1:${fixture.far.ports.rtmp}/live/show`;
+  fixture.encoder = new Program('asleep-encoder', 'ffmpeg', args.split(' '));
+  await fixture.far.live('live/show');
+  const from = `srt://127.0.0.1:${fixture.far.ports.srt}?streamid=read:live/show`;
+  fixture.origin = await startNode('asleep-origin', {
+    env: {
+      HEADWATER_LIMITS__AWAKE_SOURCES: '0',
+      HEADWATER_LIMITS__READY_SOURCES: '0',
+      HEADWATER_PULL: `[${STREAMS.map((stream) => `{stream="${stream}",from="${from}"}`)}]`,
+      HEADWATER_RECORD: `[{streams="recorded",to="${folder}/stored",automatic=false}]`,
+    },
+  });
+  fixture.relay = await startNode('asleep-relay', { join: fixture.origin, relay: true });
+  for (const stream of STREAMS) {
+    await until(`${stream} has a thumbnail`, () =>
+      download(`${fixture.origin.url}/api/v1/streams/${stream}/-/thumbnail.jpg`),
+    );
+  }
+});
+after(async () => {
+  await fixture.browser?.close();
+  for (const name of ['encoder', 'relay', 'origin', 'far']) await fixture[name]?.kill();
+});
+
+async function assertWhole(url) {
+  const frames = await frameChecksums(`-analyzeduration 1M -i ${url} -frames:v 20`);
+  assert.deepEqual([frames.length, breaksIn(frames, fixture.sent, url)], [20, 0]);
+}
+
+async function byHls(place) {
+  const url = `${fixture[place].url}/hls/${place}-hls/index.m3u8`;
+  assert.match(await downloadText(url), /CODECS="avc1[^"]*mp4a/);
+  await assertWhole(url);
+}
+
+const bySrt = (place) => assertWhole(`srt://127.0.0.1:${fixture[place].ports.srt}?streamid=read:${place}-srt`);
+
+async function byWhep(place) {
+  const page = await open(
+    fixture.browser,
+    `asleep-${place}`,
+    `${fixture[place].url}/play/${place}-whep?protocol=webrtc&log=1`,
+  );
+  await waitForFrames(page, 'whep', { frames: 20 });
+  await waitForAudio(page, 'whep');
+  assert.deepEqual(page.failures, []);
+}
+
+async function byRecording() {
+  const { origin } = fixture;
+  await send(origin, 'POST', '/api/v1/streams/recorded/-/record');
+  const isLong = ({ start, end }) => Date.parse(end) - Date.parse(start) > 9000;
+  const recording = await until(
+    'it is recorded',
+    async () => (await origin.api('/api/v1/recordings')).recordings.find(isLong),
+    60_000,
+  );
+  await assertWhole(origin.url + recording.download);
+  await assertTone(`-i ${origin.url}${recording.download}`, 440);
+}
+
+test('every first viewer, and a recording, gets whole video from the next keyframe on', async () => {
+  const uses = [byRecording(), ...PLACES.flatMap((place) => [byHls(place), bySrt(place), byWhep(place)])];
+  assert.deepEqual(
+    (await Promise.allSettled(uses)).flatMap(({ reason }) => reason ?? []),
+    [],
+  );
+});
