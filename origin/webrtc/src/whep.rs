@@ -95,7 +95,16 @@ pub(crate) async fn play(
     let wait = if on_demand.is_zero() { wait } else { wait.max(KEYFRAME_WAIT_LONG) };
     let may_wait_long = wait > TRACKS_WAIT && !has_started(&broadcast);
     let slot = may_wait_long.then(take_slot).transpose()?;
-    wait_for_tracks(&broadcast, context.clock, wait.max(TRACKS_WAIT)).await;
+    let keep_source = async {
+        loop {
+            tokio::time::sleep(on_demand / 2).await;
+            context.streams.demand(stream);
+        }
+    };
+    tokio::select! {
+        () = wait_for_tracks(&broadcast, context.clock, wait.max(TRACKS_WAIT)) => {}
+        () = keep_source, if !on_demand.is_zero() => {}
+    }
     drop(slot);
     if broadcast.tracks().is_empty() {
         if let Some(why) = broadcast.left_out() {

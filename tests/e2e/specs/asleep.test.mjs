@@ -10,7 +10,11 @@ import { until } from '../lib/wait.mjs';
 
 const folder = scratchFolder();
 const PLACES = ['origin', 'relay'];
-const STREAMS = ['recorded', ...PLACES.flatMap((place) => ['hls', 'srt', 'whep'].map((use) => `${place}-${use}`))];
+const STREAMS = [
+  'recorded',
+  'native',
+  ...PLACES.flatMap((place) => ['hls', 'srt', 'whep'].map((use) => `${place}-${use}`)),
+];
 const fixture = {};
 
 before(async () => {
@@ -52,6 +56,8 @@ async function assertWhole(url) {
 async function byHls(place) {
   const url = `${fixture[place].url}/hls/${place}-hls/index.m3u8`;
   assert.match(await downloadText(url), /CODECS="avc1[^"]*mp4a/);
+  for (const track of ['video', 'audio'])
+    assert.match(await downloadText(new URL(`-/${track}/index.m3u8`, url).href), /#EXTINF/);
   await assertWhole(url);
 }
 
@@ -68,6 +74,13 @@ async function byWhep(place) {
   assert.deepEqual(page.failures, []);
 }
 
+async function byChromiumsOwnPlayer() {
+  const page = await open(fixture.browser, 'asleep-native', `${fixture.origin.url}/healthz`, { bypassCSP: true });
+  await page.setContent('<video muted autoplay src="/hls/native/index.m3u8"></video>');
+  const outcome = () => page.$eval('video', (video) => video.error?.message ?? video.currentTime > 1);
+  assert.equal(await until('it plays', outcome, 60_000), true);
+}
+
 async function byRecording() {
   const { origin } = fixture;
   await send(origin, 'POST', '/api/v1/streams/recorded/-/record');
@@ -82,7 +95,11 @@ async function byRecording() {
 }
 
 test('every first viewer, and a recording, gets whole video from the next keyframe on', async () => {
-  const uses = [byRecording(), ...PLACES.flatMap((place) => [byHls(place), bySrt(place), byWhep(place)])];
+  const uses = [
+    byRecording(),
+    byChromiumsOwnPlayer(),
+    ...PLACES.flatMap((place) => [byHls(place), bySrt(place), byWhep(place)]),
+  ];
   assert.deepEqual(
     (await Promise.allSettled(uses)).flatMap(({ reason }) => reason ?? []),
     [],

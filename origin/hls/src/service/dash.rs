@@ -19,7 +19,7 @@ impl HlsService {
         target: &Target,
         parts: RequestParts<'_>,
     ) -> Result<Reply, Problem> {
-        let entries = self.entries(stream, FAR_BACKLOG).await?;
+        let entries = self.entries(stream, FAR_BACKLOG, parts.headers).await?;
         let (mut versions, mut ladder) = (Vec::new(), Vec::new());
         let selection = manifest::selection(&entries, self.options.audio);
         let has_source = selection.iter().any(|entry| entry.name == TrackName::video());

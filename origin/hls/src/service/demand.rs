@@ -41,6 +41,7 @@ pub trait Demand: Send + Sync {
     fn prolong(&self, stream: &StreamName, codec: AudioCodec);
 
     /// Starts a stream that is pulled on demand. Returns how long to wait for it: zero for other streams.
+    /// Called again while the player waits.
     fn start(&self, _stream: &StreamName) -> std::time::Duration {
         std::time::Duration::ZERO
     }

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use headwater_media::{BroadcastState, MediaKind, TrackName};
-use http::StatusCode;
+use http::header::ACCEPT_ENCODING;
+use http::{HeaderMap, StatusCode};
 
 use super::demand::AudioCodec;
 use super::reply::Problem;
@@ -14,29 +15,46 @@ use crate::packager::{Rendition, StreamRenditions};
 /// After this much media and as much elapsed time, stop waiting for a track that was announced but
 /// never arrived. Both are needed: a pulled stream arrives with a backlog, audio before video.
 const SETTLED_MICROS: i64 = 3_000_000;
-/// A camera's first segment ends with its second keyframe, and those may be ten seconds apart.
-const ON_DEMAND_WAITS: u32 = 3;
+/// The first segments of all renditions are listed within this time of each other.
+const FOLLOW_MICROS: i64 = 750_000;
+/// A camera's keyframes may be ten seconds apart: that is so many waits for a source to connect.
+const WAITS_PER_KEYFRAME: u32 = 2;
 const SETTLED: Duration = Duration::from_micros(SETTLED_MICROS.unsigned_abs());
 
-/// How much longer than usual a player waits for a whole segment of a stream that has been dormant, or
+/// The whole segments without which a player fails for good. Chromium's own, which alone has this
+/// header, needs three.
+pub(super) fn segments_to_start(headers: &HeaderMap) -> u32 {
+    let encodings = headers.get(ACCEPT_ENCODING);
+    if encodings.is_some_and(|it| it.as_bytes().ends_with(b"identity;q=1, *;q=0")) { 3 } else { 1 }
+}
+
+/// How much longer than usual a player waits for whole `segments` of a stream that has been dormant, or
 /// that it has started by waiting `on_demand`.
-pub(super) fn wake_time(stream: &StreamRenditions, on_demand: Duration) -> Duration {
-    let has_segment = |one: &Arc<Rendition>| one.version().snapshot().has_whole_segment();
-    if stream.list().iter().any(has_segment) {
+pub(super) fn wake_time(stream: &StreamRenditions, on_demand: Duration, segments: u32) -> Duration {
+    if stream.list().iter().any(|one| has_segments(one, segments)) {
         return Duration::ZERO;
     } else if stream.age() < SETTLED || !on_demand.is_zero() {
-        return ON_DEMAND_WAITS * on_demand;
+        return (segments + 1) * WAITS_PER_KEYFRAME * on_demand;
     }
     let tracks = stream.broadcast().tracks();
     let target = tracks.iter().find_map(|track| track.newest()?.header().target_duration_s);
     Duration::from_secs(target.unwrap_or(0).into())
 }
 
-/// Whether waiting longer would not improve the multivariant playlist.
+fn has_segments(rendition: &Rendition, count: u32) -> bool {
+    let version = rendition.version();
+    let snapshot = version.snapshot();
+    let whole = snapshot.listed().iter().filter(|it| !it.is_gap() && snapshot.lists_whole(it));
+    whole.take(count as usize).count() == count as usize
+}
+
+/// Whether waiting longer would not improve the multivariant playlist, for a player that needs so many
+/// whole `segments`.
 pub(super) fn is_settled(
     list: &[Arc<Rendition>],
     wanted: &[AudioCodec],
     stream: &StreamRenditions,
+    segments: u32,
 ) -> bool {
     let versions: Vec<_> = list.iter().map(|rendition| rendition.version()).collect();
     let ready = |snapshot: &Snapshot| snapshot.is_ready() || snapshot.unsupported.is_some();
@@ -45,9 +63,10 @@ pub(super) fn is_settled(
         && versions.iter().all(|version| ready(version.snapshot()));
     let old = versions.iter().any(|version| {
         let snapshot = version.snapshot();
-        let micros: i64 = snapshot.segments.iter().map(|segment| segment.micros()).sum();
-        // A rendition becomes ready when its first segment ends; the others follow shortly.
-        let long = snapshot.segments.len() > 1 && micros >= SETTLED_MICROS;
+        let micros_after = |count: u32| -> i64 {
+            snapshot.segments.iter().skip(count as usize).map(|segment| segment.micros()).sum()
+        };
+        let long = micros_after(segments) >= FOLLOW_MICROS && micros_after(0) >= SETTLED_MICROS;
         let runs = snapshot.is_ready() && long && stream.age() >= SETTLED;
         snapshot.ended || runs
     });
@@ -55,16 +74,16 @@ pub(super) fn is_settled(
         let mut snapshots = versions.iter().map(|version| version.snapshot());
         snapshots.any(|snapshot| snapshot.is_ready() && is_in(snapshot, *codec))
     };
-    ((all_ready && players_can_start(stream, wanted)) || old) && wanted.iter().all(has)
+    ((all_ready && players_can_start(stream, wanted, segments)) || old) && wanted.iter().all(has)
 }
 
 fn is_in(snapshot: &Snapshot, codec: AudioCodec) -> bool {
     snapshot.config.as_ref().is_some_and(|config| config.codec.name() == codec.name())
 }
 
-/// Whether players can start, or never will. They need a complete segment of video and one of
+/// Whether players can start, or never will. They need complete `segments` of video and of
 /// audio, also of transcoded audio, and retry only after a second, or not at all.
-fn players_can_start(stream: &StreamRenditions, wanted: &[AudioCodec]) -> bool {
+fn players_can_start(stream: &StreamRenditions, wanted: &[AudioCodec], segments: u32) -> bool {
     let list = stream.list();
     let plays = |one: &&Arc<Rendition>| {
         one.version().snapshot().unsupported.is_none() && is_active(stream, one)
@@ -74,8 +93,8 @@ fn players_can_start(stream: &StreamRenditions, wanted: &[AudioCodec]) -> bool {
     let in_codec = |codec: &AudioCodec| {
         list.iter().filter(plays).find(|one| is_in(one.version().snapshot(), *codec))
     };
-    let needed = firsts.chain(wanted.iter().filter_map(in_codec));
-    needed.map(|one| one.version()).all(|version| version.snapshot().has_whole_segment())
+    let mut needed = firsts.chain(wanted.iter().filter_map(in_codec));
+    needed.all(|one| has_segments(one, segments))
 }
 
 /// Whether a rendition is still being produced, or ended together with its stream.

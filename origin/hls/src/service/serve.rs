@@ -25,8 +25,8 @@ use super::errors::{
 use super::observer::RequestObserver;
 use super::path::{PathError, Query, Resource, Route, Target};
 use super::readiness::{
-    is_active, is_being_transcoded, is_settled, require_active, require_rendition, stopped,
-    wake_time,
+    is_active, is_being_transcoded, is_settled, require_active, require_rendition,
+    segments_to_start, stopped, wake_time,
 };
 use super::renditions::{self, FAR_BACKLOG, NEAR_BACKLOG, START_BACKLOG};
 use super::reply::{self, Problem, Reply};
@@ -76,7 +76,7 @@ const BLOCKING_TIMEOUT_TARGETS: u32 = 3;
 #[derive(Clone, Copy)]
 pub(super) struct RequestParts<'a> {
     uri: &'a Uri,
-    headers: &'a HeaderMap,
+    pub(super) headers: &'a HeaderMap,
     /// False for `HEAD`, which does not count towards viewers.
     pub(super) body: bool,
     /// Set if the URL alone does not entitle the client to the response.
@@ -401,19 +401,31 @@ impl HlsService {
         &self,
         stream: &StreamRenditions,
         backlog: Duration,
+        headers: &HeaderMap,
     ) -> Result<Vec<Labelled>, Problem> {
-        let wanted = self.wanted(stream);
-        renditions::request(stream, None, backlog);
-        let on_demand = self.demand.start(stream.broadcast().name());
-        let (watch, patience) =
-            (vec![stream.changes()], self.options.ready_timeout + wake_time(stream, on_demand));
-        let waited = wait_until(&self.waiting, watch, |changes| {
+        let ask = || {
+            stream.broadcast().note_use();
+            renditions::request(stream, None, backlog);
+            (self.wanted(stream), self.demand.start(stream.broadcast().name()))
+        };
+        let (mut wanted, on_demand) = ask();
+        let segments = if on_demand.is_zero() { 1 } else { segments_to_start(headers) };
+        let patience = self.options.ready_timeout + wake_time(stream, on_demand, segments);
+        let waited = wait_until(&self.waiting, vec![stream.changes()], |changes| {
+            // The wait may last longer than a source or a transcode runs without viewers.
+            if !on_demand.is_zero() {
+                (wanted, _) = ask();
+            }
             let list = stream.list();
             // The first receiver watches the list; the others watch one rendition each.
             for rendition in list.iter().skip(changes.len() - 1) {
                 changes.push(rendition.changes());
             }
-            if is_settled(&list, &wanted, stream) { Check::Done(()) } else { Check::Wait(patience) }
+            if is_settled(&list, &wanted, stream, segments) {
+                Check::Done(())
+            } else {
+                Check::Wait(patience)
+            }
         });
         match waited.await {
             Ok(()) | Err(WaitError::TimedOut) => {}
@@ -438,7 +450,7 @@ impl HlsService {
         target: &Target,
         parts: RequestParts<'_>,
     ) -> Result<Reply, Problem> {
-        let mut entries = self.entries(stream, START_BACKLOG).await?;
+        let mut entries = self.entries(stream, START_BACKLOG, parts.headers).await?;
         renditions::put_lowest_first(stream, &mut entries);
         let text = multivariant::render_labelled(
             &entries,

@@ -120,9 +120,16 @@ impl Server {
 struct FakeDemand {
     wanted: Mutex<HashSet<AudioCodec>>,
     next: Mutex<Option<Broadcast>>,
+    on_demand: Duration,
+    starts: Mutex<usize>,
 }
 
 impl Demand for FakeDemand {
+    fn start(&self, _: &headwater_media::StreamName) -> Duration {
+        *self.starts.lock().unwrap() += 1;
+        self.on_demand
+    }
+
     fn find(&self, _: &headwater_media::StreamName) -> Option<Broadcast> {
         self.next.lock().unwrap().clone()
     }

@@ -98,6 +98,7 @@ struct Session {
     /// leader has not continued its open one.
     after_outage: bool,
     keyframes_on_request: bool,
+    waits_long_for_video: bool,
     /// Consecutive groups that ended regularly.
     regular_groups: u32,
     bitrate: BitrateMeter,
@@ -255,6 +256,7 @@ impl StreamCore {
             outages: OutageDetector::default(),
             after_outage: false,
             keyframes_on_request: false,
+            waits_long_for_video: false,
             regular_groups: 0,
             bitrate: BitrateMeter::default(),
             flow: Flow::default(),
@@ -330,6 +332,12 @@ impl StreamCore {
     pub(crate) fn set_keyframes_on_request(&mut self, epoch: Epoch) {
         if let Some(session) = self.session(epoch) {
             session.keyframes_on_request = true;
+        }
+    }
+
+    pub(crate) fn wait_long_for_video(&mut self, epoch: Epoch) {
+        if let Some(session) = self.session(epoch) {
+            session.waits_long_for_video = true;
         }
     }
 

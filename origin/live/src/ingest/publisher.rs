@@ -267,6 +267,12 @@ impl Publisher {
         self.core.lock().set_keyframes_on_request(self.epoch);
     }
 
+    /// Lets audio wait for the first keyframe as long as a camera may take. For a stream whose viewers
+    /// are there from its start: one that began with audio alone would stay without video.
+    pub fn wait_long_for_video(&mut self) {
+        self.core.lock().wait_long_for_video(self.epoch);
+    }
+
     /// Whether to request a keyframe now: at the start, every `keyframe_interval`, and for viewers
     /// at most once per second. Call it about every 50 ms; `true` counts as a request sent.
     pub fn wants_keyframe(&mut self, now: WallTime) -> bool {

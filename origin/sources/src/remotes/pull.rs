@@ -120,10 +120,10 @@ impl Sources {
             peer: SocketAddr::from(([0; 4], 0)),
         };
         let session = self.context.sessions.open(info)?;
-        let publisher = self.context.streams.publish(stream, &session).await?;
-        if connection.remote.direction == Direction::Pull(When::Always)
-            && let Some((broadcast, _)) = self.context.streams.owned(stream)
-        {
+        let mut publisher = self.context.streams.publish(stream, &session).await?;
+        if connection.remote.direction == Direction::Pull(When::Watched) {
+            publisher.wait_long_for_video();
+        } else if let Some((broadcast, _)) = self.context.streams.owned(stream) {
             connection.usage.lock().begin(broadcast, &self.context.config());
         }
         connection.connected();

@@ -62,3 +62,31 @@ async fn the_first_player_of_a_dormant_stream_waits_for_a_whole_segment() {
     let playlist = server.get("/hls/a/-/video/index.m3u8").await;
     assert_eq!(playlist.text().matches("#EXTINF").count(), 1, "{}", playlist.text());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_first_player_keeps_its_source_running_until_the_segments_that_it_needs_are_listed() {
+    for (encodings, segments) in [("identity", 1), ("identity;q=1, *;q=0", 3)] {
+        let on_demand = Duration::from_secs(6);
+        let demand = Arc::new(FakeDemand { on_demand, ..FakeDemand::default() });
+        let server = Server::with(HlsOptions::default(), demand.clone());
+        let mut video = server.video();
+        let play = async {
+            let headers = [(http::header::ACCEPT_ENCODING, encodings)];
+            assert_eq!(server.get_with("/hls/a/index.m3u8", &headers).await.status, 200);
+            server.get("/hls/a/-/video/index.m3u8").await
+        };
+        let publish = async {
+            tokio::time::sleep(Duration::from_secs(10)).await;
+            assert!(*demand.starts.lock().unwrap() >= 10);
+            for _ in 0..=segments {
+                video.begin();
+                for _ in 0..120 {
+                    video.frame();
+                    tokio::time::sleep(Duration::from_millis(33)).await;
+                }
+            }
+        };
+        let (playlist, ()) = tokio::join!(play, publish);
+        assert_eq!(playlist.text().matches("#EXTINF").count(), segments, "{}", playlist.text());
+    }
+}

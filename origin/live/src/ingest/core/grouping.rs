@@ -17,6 +17,8 @@ use crate::ingest::types::TrackId;
 /// How long other tracks wait for announced video. An encoder joined in mid-GOP may take four
 /// seconds to its next keyframe.
 const LEADER_WAIT_MICROS: i64 = 5_000_000;
+/// A camera may take ten.
+const LEADER_WAIT_LONG_MICROS: i64 = 11_000_000;
 /// Closer keyframes stay in one group: an intra-only stream must not produce thirty segments per
 /// second.
 const GROUP_MIN_MICROS: i64 = 500_000;
@@ -166,7 +168,12 @@ impl StreamCore {
             let Some(track) = session.tracks.get_mut(n) else { return };
             let now = frame.now;
             track.enqueue(frame);
-            let timed_out = track.has_waited(LEADER_WAIT_MICROS, now);
+            let wait = if session.waits_long_for_video {
+                LEADER_WAIT_LONG_MICROS
+            } else {
+                LEADER_WAIT_MICROS
+            };
+            let timed_out = track.has_waited(wait, now);
             // Wait briefly before treating a stream as audio-only: the next packet may announce
             // video.
             let settled = !has_video && track.queued_micros() > CADENCE_WAIT_MICROS;

@@ -280,6 +280,18 @@ fn audio_continues_alone_when_announced_video_has_no_keyframe() {
 }
 
 #[test]
+fn audio_can_wait_for_the_keyframe_of_a_slow_camera_but_not_for_ever() {
+    let mut rig = Rig::new(true, true);
+    rig.core.wait_long_for_video(rig.epoch);
+    for packet in 0..600 {
+        rig.now = rig.now.plus_micros(20_000);
+        rig.audio(packet * 960).unwrap();
+        assert!(packet > 500 || rig.groups("audio").is_empty());
+    }
+    assert!(!rig.groups("audio").is_empty());
+}
+
+#[test]
 fn video_that_does_not_start_is_blamed_on_what_it_lacks() {
     let mut rig = Rig::new(true, true);
     for packet in 0..300 {
