@@ -43,6 +43,7 @@ pub struct Client {
     mids: [Mid; 2],
     pending: Option<SdpPendingOffer>,
     is_connected: bool,
+    has_dropped_g711: bool,
     wake_at: Instant,
     /// When the server's last datagram came.
     heard: Instant,
@@ -63,6 +64,32 @@ impl Client {
         sends: bool,
         now: WallTime,
     ) -> Result<(Self, String), ClientError> {
+        Self::new(local, sends, false, now).await
+    }
+
+    /// Like [`Self::offer`] to receive, for a server that insists on G.711. That audio is dropped.
+    ///
+    /// # Errors
+    /// There is no socket.
+    pub async fn offer_with_g711(
+        local: IpAddr,
+        now: WallTime,
+    ) -> Result<(Self, String), ClientError> {
+        Self::new(local, false, true, now).await
+    }
+
+    /// Whether audio has arrived in G.711.
+    #[must_use]
+    pub fn has_dropped_g711(&self) -> bool {
+        self.has_dropped_g711
+    }
+
+    async fn new(
+        local: IpAddr,
+        sends: bool,
+        with_g711: bool,
+        now: WallTime,
+    ) -> Result<(Self, String), ClientError> {
         let (socket, started) =
             (UdpSocket::bind((local, 0)).await.map_err(failed)?, Instant::now());
         socket2::SockRef::from(&socket)
@@ -71,6 +98,7 @@ impl Client {
         let config =
             RtcConfig::new().set_crypto_provider(Arc::new(str0m::crypto::from_feature_flags()));
         let config = config.clear_codecs().enable_h264(true).enable_opus(true, false);
+        let config = config.enable_pcmu(with_g711, false).enable_pcma(with_g711, false);
         let mut rtc =
             config.enable_vp8(!sends).enable_vp9(!sends).enable_av1(!sends).build(started);
         rtc.add_local_candidate(
@@ -87,6 +115,7 @@ impl Client {
             mids,
             pending: Some(pending),
             is_connected: false,
+            has_dropped_g711: false,
             wake_at: started,
             heard: started,
             received: VecDeque::new(),
@@ -153,7 +182,10 @@ impl Client {
                     drop(self.socket.try_send_to(&out.contents, out.destination))
                 }
                 Output::Event(Event::Connected) => self.is_connected = true,
-                Output::Event(Event::MediaData(data)) => self.received.push_back(data),
+                Output::Event(Event::MediaData(data)) => match data.params.spec().codec {
+                    Codec::PCMU | Codec::PCMA => self.has_dropped_g711 = true,
+                    _ => self.received.push_back(data),
+                },
                 Output::Event(
                     Event::Closed
                     | Event::IceConnectionStateChange(IceConnectionState::Disconnected),

@@ -21,6 +21,9 @@ use super::feed::{Feed, Fit, Needs};
 use super::{Connection, Sources, TIMEOUT, dial, web};
 
 const REDIRECTS_MAX: usize = 3;
+const OFFER_REFUSALS: [StatusCode; 2] = [StatusCode::BAD_REQUEST, StatusCode::NOT_ACCEPTABLE];
+const G711_LEFT_OUT: &str =
+    "its audio is left out, since it is G.711: pull it by RTSP, or set it to Opus";
 
 /// The server's side of a session, which is deleted when this is dropped.
 struct Resource {
@@ -96,12 +99,17 @@ async fn connect(
     let bearer = remote.token.as_ref().map(|token| format!("Bearer {}", token.0));
     let authorization = web::basic_login(&remote.url).or(bearer);
     let connect = async {
-        let (mut client, offer) =
-            Client::offer(local_address(&url).await?, sends, sources.context.clock.now()).await?;
+        let (local, clock) = (local_address(&url).await?, sources.context.clock);
+        let (mut client, mut offer) = Client::offer(local, sends, clock.now()).await?;
         let mut resource = Resource { http, authorization, url: None };
-        let response = resource.create(url.clone(), offer.into()).await?;
+        let mut response = resource.create(url.clone(), offer.into()).await?;
+        // MediaMTX needs G.711 even for a stream without audio. Others might prefer it to Opus.
+        if !sends && OFFER_REFUSALS.contains(&response.status()) {
+            (client, offer) = Client::offer_with_g711(local, clock.now()).await?;
+            response = resource.create(url.clone(), offer.into()).await?;
+        }
         match response.status() {
-            status @ (StatusCode::BAD_REQUEST | StatusCode::NOT_ACCEPTABLE) => {
+            status if OFFER_REFUSALS.contains(&status) => {
                 bail!(
                     "the server refuses the offer ({status}): it may need other codecs than H.264 and Opus"
                 )
@@ -120,15 +128,30 @@ async fn connect(
         .map_err(|_| anyhow!("no connection in time: WebRTC needs UDP to the server"))?
 }
 
+/// Turns a server's answer into one to a publisher, from which the sink reads the tracks to expect.
+/// Servers also accept m-lines for which they have no track.
+fn as_to_publisher(answer: &str) -> String {
+    let names_track = |text: &str| text.contains("a=ssrc:") || text.contains("a=msid:");
+    let turn = |section: &str| {
+        let is_usable = !section.starts_with("audio") || section.to_lowercase().contains("opus/");
+        let is_sent = is_usable && (names_track(section) || !names_track(answer));
+        section.replace("a=sendonly", if is_sent { "a=recvonly" } else { "a=inactive" })
+    };
+    answer.split("\nm=").map(turn).collect::<Vec<_>>().join("\nm=")
+}
+
 pub(super) async fn pull(sources: &Sources, connection: &Connection) -> anyhow::Result<()> {
     let (mut client, answer, _resource) = connect(sources, connection, false).await?;
     let (publisher, session) = sources.claim(connection).await?;
     let (control, mut sink, mut heard) =
         (publisher.control(), WhipSink::new(sources.context.clock, &answer), Instant::now());
-    // The sink reads the tracks from an answer to a publisher.
-    sink.begin(publisher, session, &answer.replace("a=sendonly", "a=recvonly"));
+    sink.begin(publisher, session, &as_to_publisher(&answer));
+    let mut has_g711 = false;
     loop {
         client.turn().await?;
+        if client.has_dropped_g711() && !std::mem::replace(&mut has_g711, true) {
+            connection.note("audio", Some(G711_LEFT_OUT.into()));
+        }
         if let Some(reason) = control.reason() {
             bail!(PushError::Ended(reason));
         }
@@ -136,7 +159,12 @@ pub(super) async fn pull(sources: &Sources, connection: &Connection) -> anyhow::
             ensure!(sink.frame(frame).is_ok(), "the source's frames are refused");
             heard = Instant::now();
         }
-        ensure!(heard.elapsed() < TIMEOUT, "the source sends nothing");
+        let silence = if has_g711 {
+            "the source sends only G.711: pull it by RTSP"
+        } else {
+            "the source sends nothing"
+        };
+        ensure!(heard.elapsed() < TIMEOUT, silence);
         if sink.wants_keyframe(Instant::now()) {
             client.request_keyframe();
         }
@@ -181,4 +209,20 @@ fn payload(frame: &Frame, codec: &Codec) -> anyhow::Result<Vec<u8>> {
         sets.flat_map(|set| [0, 0, 0, 1].iter().chain(set.iter())).copied().collect();
     data.extend(length_prefixed_to_annex_b(&frame.payload)?);
     Ok(data)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn only_tracks_that_are_sent_and_usable_are_expected() {
+        let expected = |video: &str, audio: &str| {
+            let answer =
+                format!("v=0\nm=video 9\n{video}\na=sendonly\nm=audio 9\n{audio}\na=sendonly\n");
+            let turned = super::as_to_publisher(&answer);
+            turned.split("m=").skip(1).map(|it| it.contains("a=recvonly")).collect::<Vec<_>>()
+        };
+        assert_eq!(expected("", "a=rtpmap:111 OPUS/48000/2"), [true, true]);
+        assert_eq!(expected("", "a=rtpmap:111 opus/48000/2\na=msid:a b"), [false, true]);
+        assert_eq!(expected("a=ssrc:1 cname:a", "a=rtpmap:0 PCMU/8000\na=msid:a b"), [true, false]);
+    }
 }
