@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import fs from 'node:fs';
-import { test } from 'node:test';
+import { before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { assertTone, breaksIn, frameChecksums } from '../lib/frames.mjs';
 import { startMediaMtx } from '../lib/mediamtx.mjs';
@@ -70,9 +70,12 @@ function publish(t, targets) {
   return stop;
 }
 
-test('every protocol carries every frame, after a restart of either side too', async (t) => {
+before(() => {
   ffmpeg(`-f lavfi -i testsrc2=s=640x360:r=${FRAME_RATE}:d=8 -f lavfi -i sine=440:d=8:r=48000 -ac 2
     -c:v libx264 -preset veryfast -profile:v baseline -g 25 -b:v 800k -c:a aac ${folder}/show.mp4`);
+});
+
+test('every protocol carries every frame, after a restart of either side too', async (t) => {
   const sent = await frameChecksums(`-i ${folder}/show.mp4`);
   const [[tls, fingerprint], storage] = [selfSigned(), await startMinio(t)];
   const peer = await startMediaMtx(t, 'long-mediamtx', tls);
@@ -175,4 +178,46 @@ test('every protocol carries every frame, after a restart of either side too', a
     t.after(() => misled.kill());
     assert.match(await (await fetch(`${misled.url}/api/v1/recordings`)).text(), words);
   }
+});
+
+test("MediaMTX's streams without Opus play by WHEP, and its refusals are named", async (t) => {
+  const permissions = [
+    { action: 'publish', path: '~^open' },
+    { action: 'read', path: '~^open' },
+  ];
+  const peer = await startMediaMtx(t, 'long-mediamtx-login', { authInternalUsers: [{ user: 'any', permissions }] });
+  const audios = { mute: 'aac -an', g711: 'pcm_alaw -ar 8000 -ac 1', radio: 'libopus -vn' };
+  publish(
+    t,
+    Object.entries(audios).map(([name, audio]) => [peer, `open-${name}`, audio]),
+  );
+  const pulls = Object.keys(audios).map(
+    (name) => `{stream="${name}",from="whep://${peer.at.webrtc}/open-${name}/whep"}`,
+  );
+  const node = await startNode('long-refused', {
+    env: {
+      HEADWATER_PULL: `[${pulls},{stream="locked",from="rtsp://ann:wrong@${peer.at.rtsp}/locked"}]`,
+      HEADWATER_PUSH: `[{streams="mute",to="rtmp://${peer.at.rtmp}/locked?user=ann&pass=wrong"}]`,
+    },
+  });
+  t.after(() => node.kill());
+  const expected = [
+    /^connected: null/,
+    /^connected: its audio .* G.711[^;]*$/,
+    /^connected: null/,
+    /refuses the user or the password/,
+    /check the stream's (name or )?key/,
+  ];
+  async function check() {
+    const { sources } = await node.api('/api/v1/sources');
+    expected.forEach((words, at) => assert.match(`${sources[at]?.state}: ${sources[at]?.problem}`, words));
+    return true;
+  }
+  await until('each says how it is', check, 40_000);
+  for (let second = 0; second < 15; second += 1) await sleep(1000).then(check);
+  const sent = await frameChecksums(`-i ${folder}/show.mp4`);
+  for (const name of ['mute', 'g711']) {
+    assert.equal(breaksIn(await frameChecksums(`-i ${node.url}/hls/${name}/index.m3u8 -frames:v 50`), sent, name), 0);
+  }
+  await assertTone(`-i ${node.url}/hls/radio/index.m3u8`, 440);
 });

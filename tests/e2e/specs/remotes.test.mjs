@@ -246,6 +246,22 @@ test('targets get every frame, and one by RTMP gets silence for a stream without
   assert.equal(await toneOf(`-i ${folder}/rtmp.mkv`), 0);
 });
 
+test('a target that takes the stream and then hangs up is named, and tried again', async (t) => {
+  const url = `rtmp://127.0.0.1:${await ports()}/live/key`;
+  const listen = (name, frames) =>
+    startFfmpeg(t, name, `-listen 1 -probesize 32 -analyzeduration 1 -i ${url} -frames:v ${frames} -c copy -f null -`);
+  listen('dropping', 1);
+  const node = await start(t, 'dropped', { pushes: [url] });
+  startFfmpeg(
+    t,
+    'dropped-show',
+    `-re -stream_loop 19 -i ${SHOW} -c copy -f flv rtmp://127.0.0.1:${node.ports.rtmp}/live/show`,
+  );
+  await until('the key is suspected', () => /just after the start: check the stream's key/.test(node.program.log(999)));
+  listen('keeping', 9999);
+  await until('it is connected', async () => (await node.api('/api/v1/sources')).sources[0].state === 'connected');
+});
+
 test('a target that freezes is noticed, and told apart from another at its host', async (t) => {
   const far = await startNode('remotes-frozen');
   t.after(() => far.kill());

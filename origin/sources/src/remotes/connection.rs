@@ -65,6 +65,9 @@ pub(super) struct SourceView {
     url: String,
     #[schemars(extend("enum" = ["idle", "connecting", "connected", "failed"]))]
     state: &'static str,
+    /// Of a connected source that is pulled "always": how much of its media the node keeps.
+    #[schemars(extend("enum" = ["awake", "dormant", "asleep", null]))]
+    activity: Option<&'static str>,
     /// The cause of the last failure, until it connects again. While it is connected, which track is
     /// missing and why.
     problem: Option<String>,
@@ -95,6 +98,10 @@ impl Connection {
 
     pub(super) fn state(&self) -> State {
         self.status.lock().state
+    }
+
+    pub(super) fn has_failed_with(&self, problem: &str) -> bool {
+        self.status.lock().failure.as_deref() == Some(problem)
     }
 
     /// Keeps the cause of the last failure.
@@ -167,6 +174,7 @@ impl Connection {
                 State::Connected => "connected",
                 State::Failed => "failed",
             },
+            activity: self.usage.lock().activity(),
             problem: (!problems.is_empty()).then(|| problems.join("; ")),
         }
     }

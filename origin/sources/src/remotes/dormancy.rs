@@ -22,6 +22,7 @@ pub(super) struct Usage {
     /// While the source publishes it.
     broadcast: Option<Broadcast>,
     last: Option<Instant>,
+    is_asleep: bool,
 }
 
 impl Usage {
@@ -31,12 +32,21 @@ impl Usage {
         self.update(config);
     }
 
+    pub(super) fn activity(&self) -> Option<&'static str> {
+        Some(match self.broadcast.as_ref()?.is_dormant() {
+            true if self.is_asleep => "asleep",
+            true => "dormant",
+            false => "awake",
+        })
+    }
+
     fn update(&mut self, config: &Tree) {
         let Some(broadcast) = &self.broadcast else { return };
         self.last = broadcast.take_use().then(Instant::now).or(self.last);
         let unused = self.last.map_or(Duration::MAX, |at| at.elapsed());
         let may_sleep = count(config) > config.section::<SourceLimits>().ready_sources as usize;
-        broadcast.set_asleep(unused > SLEEP_AFTER && may_sleep);
+        self.is_asleep = unused > SLEEP_AFTER && may_sleep;
+        broadcast.set_asleep(self.is_asleep);
         broadcast.set_dormant(unused > LINGER && applies(config));
     }
 }

@@ -51,6 +51,14 @@ const RETRY_MAX: Duration = Duration::from_secs(5);
 /// See [`Denied`].
 const RETRY_DENIED_MAX: Duration = Duration::from_secs(30);
 
+fn longer_pause(pause: Duration, error: &anyhow::Error) -> Duration {
+    match error.is::<Denied>() {
+        true if pause < RETRY_MAX => RETRY_MAX,
+        true => RETRY_DENIED_MAX,
+        false => (pause * 2).min(RETRY_MAX),
+    }
+}
+
 /// What every node must know of a `[[pull]]`.
 #[derive(PartialEq, Serialize, Deserialize)]
 #[serde(transparent)]
@@ -209,8 +217,7 @@ impl Sources {
                     pause = RETRY_FIRST;
                 }
                 Err(error) => {
-                    let longest = if error.is::<Denied>() { RETRY_DENIED_MAX } else { RETRY_MAX };
-                    pause = if has_worked { RETRY_FIRST } else { (pause * 2).min(longest) };
+                    pause = if has_worked { RETRY_FIRST } else { longer_pause(pause, &error) };
                     connection.failed(dial::in_words(&error));
                 }
             }

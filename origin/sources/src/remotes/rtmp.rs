@@ -1,7 +1,9 @@
 //! Pulls and pushes by RTMP and RTMPS.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use anyhow::{anyhow, bail, ensure};
 use bytes::BytesMut;
@@ -21,6 +23,10 @@ const PORTS: (u16, u16) = (1_935, 443);
 const READ_BYTES: usize = 64 << 10;
 /// Each piece of this size must be taken within the time limit.
 const WRITE_BYTES: usize = 32 << 10;
+/// A target that hangs up within this time has not taken the stream.
+const PROBATION: Duration = Duration::from_secs(5);
+const DROPPED: &str = "the server hangs up just after the start: check the stream's key and the \
+                       credentials, and that no other encoder uses them";
 
 struct Link<'a> {
     url: &'a RemoteUrl,
@@ -167,7 +173,22 @@ pub(super) async fn push(
     let mut feed = Feed::new(&sources.context, connection, broadcast, needs);
     let tracks = feed.tracks().await?;
     link.client.announce(&tracks.iter().map(|config| &**config).collect::<Vec<_>>());
-    connection.connected();
+    // Some servers take any stream, and only then check its key.
+    if !connection.has_failed_with(DROPPED) {
+        connection.connected();
+    }
+    let mut sending = pin!(send(link, feed));
+    match timeout(PROBATION, &mut sending).await {
+        Ok(Err(error)) if dial::in_words(&error) == dial::CLOSED => bail!(DROPPED),
+        Ok(result) => result,
+        Err(_) => {
+            connection.connected();
+            sending.await
+        }
+    }
+}
+
+async fn send(mut link: Link<'_>, mut feed: Feed<'_>) -> anyhow::Result<()> {
     loop {
         link.flush().await?;
         tokio::select! {

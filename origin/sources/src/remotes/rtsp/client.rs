@@ -22,6 +22,7 @@ const READ_BYTES: usize = 16 << 10;
 const EARLY_PACKETS_MAX: usize = 1_024;
 /// Logins that one request tries.
 const LOGINS_MAX: usize = 4;
+const WRONG_LOGIN: &str = "the camera refuses the user or the password";
 const NOT_RTSP: &str =
     "the server does not speak RTSP at this port: check the port, and rtsp:// or rtsps://";
 
@@ -139,16 +140,15 @@ impl Client {
             );
             self.choice += usize::from(tried > 0);
             let choices = self.answer(&response)?;
-            ensure!(
-                tried < choices.min(LOGINS_MAX),
-                Denied("the camera refuses the user or the password".into())
-            );
+            ensure!(tried < choices.min(LOGINS_MAX), Denied(WRONG_LOGIN.into()));
             tried += 1;
         }
     }
 
     /// Answers a 401's challenge from the next request on. Returns in how many ways that can be done.
     pub(super) fn answer(&mut self, response: &Text) -> anyhow::Result<usize> {
+        // Some servers repeat no challenge after a wrong password.
+        ensure!(response.headers("www-authenticate").next().is_some(), Denied(WRONG_LOGIN.into()));
         let parse = |header: &str| {
             // Some cameras end the header with a comma.
             let challenges = http_auth::parse_challenges(header.trim_end_matches([',', ' ']))

@@ -508,5 +508,7 @@ async fn a_camera_is_asleep_from_its_start_and_is_no_problem() {
     let newest = || puller.broadcast()?.track(&TrackName::video())?.newest();
     puller.until(|source| newest().is_some() && source["problem"].is_null()).await;
     assert!(newest().unwrap().is_hollow());
+    puller.until(|source| source["activity"] == "asleep").await;
     expect_video(&puller, 3 * GOP).await;
+    puller.until(|source| source["activity"] == "awake").await;
 }

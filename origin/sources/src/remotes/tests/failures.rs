@@ -1,11 +1,14 @@
 //! Sources that are down, silent, or not what their URL says.
 
+use std::iter::successors;
+
 use futures_util::future::join_all;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpSocket};
 
 use super::Puller;
 use super::camera::{Camera, Request, VIDEO};
+use crate::remotes::{Denied, RETRY_FIRST, longer_pause};
 
 /// The address of a server that gives every request this answer; with `None`, none.
 async fn server(answer: Option<String>) -> String {
@@ -113,6 +116,7 @@ async fn a_cameras_refusals_are_named() {
         answering(|_, head| *head = "401 No\r\nWWW-Authenticate: Basic realm=\"a\"\r\n".into());
     expect_problems(&[
         ("rtsp", &login.await, "refuses the user or the password"),
+        ("rtsp", &answering(|_, head| *head = "401 No\r\n".into()).await, "refuses the user"),
         (
             "rtsp",
             &answering(|_, head| *head = "453 Not Enough Bandwidth\r\n".into()).await,
@@ -126,4 +130,14 @@ async fn a_cameras_refusals_are_named() {
         ("rtsp", &address(jpeg).await, "it is JPEG: set it to H.264 or H.265"),
     ])
     .await;
+}
+
+#[test]
+fn a_refused_login_is_retried_too_rarely_to_lock_the_account() {
+    let seconds = |error: anyhow::Error| {
+        let pauses = successors(Some(RETRY_FIRST), |pause| Some(longer_pause(*pause, &error)));
+        pauses.skip(1).take(4).map(|pause| pause.as_secs()).collect::<Vec<_>>()
+    };
+    assert_eq!(seconds(Denied("no".into()).into()), [5, 30, 30, 30]);
+    assert_eq!(seconds(anyhow::anyhow!("down")), [1, 2, 4, 5]);
 }
