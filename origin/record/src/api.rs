@@ -49,7 +49,8 @@ struct RecordingList {
     recordings: Vec<RecordingView>,
     /// The count before the limit is applied.
     total: usize,
-    /// For each storage that fails, its location and the cause. Its recordings may be missing here.
+    /// For each storage that cannot be read, or written by this node, its location and the cause.
+    /// Its recordings may be missing here.
     problems: Vec<String>,
 }
 
@@ -116,8 +117,10 @@ async fn list(recordings: Arc<Recordings>, call: Call) -> Result<Json<RecordingL
             Err(error) => drop(failures.insert(to, error)),
         }
     }
-    let problems: Vec<_> = failures.iter().map(|(to, error)| format!("{to}: {error}")).collect();
-    if !problems.is_empty() && problems.len() == locations.len() && views.is_empty() {
+    let mut causes = BTreeMap::from_iter(recordings.upload_problems(only.as_ref()));
+    causes.extend(failures.iter().map(|(to, error)| ((*to).clone(), error.to_string())));
+    let problems: Vec<_> = causes.iter().map(|(to, cause)| format!("{to}: {cause}")).collect();
+    if !failures.is_empty() && failures.len() == locations.len() && views.is_empty() {
         let (status, detail) = (StatusCode::SERVICE_UNAVAILABLE, problems.join("; "));
         let problem = Problem::new(status, "storage-unavailable", "Storage unavailable", detail);
         return Err(problem.retry_after(2));

@@ -94,8 +94,12 @@ async fn a_download_is_not_resumed_with_another_file_after_retention() {
     let has_shrunk =
         |list: &serde_json::Value| list["recordings"][0]["start"] == "1970-01-01T00:05:20.000Z";
     studio.node.until("GET /api/v1/recordings", has_shrunk).await;
-    let (status, shorter) = studio.get("index.mp4", Some(9)).await;
-    assert!(status == 200 && shorter.len() < file.len() && shorter[..24] == file[..24]);
+    assert_eq!(studio.get("index.mp4", Some(9)).await.0, 409);
+    let (status, shorter) = studio.get("index.mp4", None).await;
+    assert!(status == 200 && shorter.len() < file.len());
+    assert_eq!(studio.get("index.mp4", Some(9)).await.0, 409, "it may have a part of either");
+    assert_eq!(studio.get("index.mp4", Some(0)).await, (206, shorter.clone()));
+    assert_eq!(studio.get("index.mp4", Some(9)).await, (206, shorter.slice(9..)), "a player seeks");
 }
 
 #[tokio::test]

@@ -75,9 +75,11 @@ function partFields({ stream, id, start, end }, choose) {
   const update = () => {
     const time = Math.min(Math.max(Date.parse(from.value) || first, first), last - MINUTE_MS);
     const part = { from: new Date(time).toISOString(), to: new Date(time + Number(length.value)).toISOString() };
-    from.disabled = length.value === '0';
-    choose(from.disabled ? undefined : part);
+    choose(length.value === '0' ? undefined : part);
   };
+  from.addEventListener('input', () => {
+    if (length.value === '0') length.value = String(HOUR_MS);
+  });
   update();
   const fields = Object.entries({ From: from, Length: length }).map(([label, control]) => {
     control.setAttribute('id', `${stream}/${id}/${label}`);
@@ -127,7 +129,10 @@ async function load() {
       );
     find('#recordings').replaceChildren(...recordings.map(card));
     find('#empty').hidden = recordings.length + problems.length > 0;
-    showNote(find('#trouble'), problems.length > 0 ? `Some recordings cannot be listed. ${problems.join('; ')}` : '');
+    showNote(
+      find('#trouble'),
+      problems.length > 0 ? `A storage fails, so recordings may be missing. ${problems.join('; ')}` : '',
+    );
     showPill(
       find('#state'),
       recordings.length < total ? `The newest ${recordings.length} of ${total}` : `${total} stored`,

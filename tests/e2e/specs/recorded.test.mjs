@@ -173,4 +173,17 @@ test('the page offers parts of a long recording in local time, and names a stora
   await page.screenshot({ path: `${OUT}/recordings-long.png` });
   await page.getByLabel('Length').selectOption('All of it');
   assert.equal(await address(), '/whole.mp4');
+  await page.getByLabel('From').fill('2027-01-11T00:30');
+  assert.match(await address(), /from=2027-01-10T23:30:00.000Z&to=2027-01-11T00:30:00.000Z/);
+});
+
+test('the list names a folder that can be read but not written', async () => {
+  fs.mkdirSync(`${folder}/stored/live/blocked`, { recursive: true });
+  fs.writeFileSync(`${folder}/stored/live/blocked/-`, '');
+  publish('live/blocked', '-f lavfi -i sine=d=30 -c:a aac');
+  const problems = async (query = '') => (await fixture.node.api(`/api/v1/recordings${query}`)).problems;
+  await until('it is named', async () => /stored: uploads fail/.test(await problems()));
+  assert.deepEqual(await problems('?stream=live/talk'), []);
+  fs.rmSync(`${folder}/stored/live/blocked/-`);
+  await until('it works again', async () => (await problems()).length === 0);
 });

@@ -7,6 +7,7 @@ pub(crate) mod owner;
 
 use crate::UploadStatus;
 use crate::config::Recording;
+use crate::vod::Versions;
 use headwater_context::Context;
 use std::sync::Arc;
 use std::time::Duration;
@@ -72,6 +73,7 @@ pub(crate) enum Command {
 pub(crate) struct Recordings {
     pub(crate) context: Arc<Context>,
     pub(crate) archives: Arc<Archives>,
+    pub(crate) versions: Arc<Versions>,
     announcer: Arc<Announcer>,
     spool: Arc<Spool>,
     stopping: CancellationToken,
@@ -92,6 +94,7 @@ impl Recordings {
                 limits.reserve.0,
                 archives.clone(),
             ),
+            versions: Versions::open(context.startup.general.data.join("downloads.json")),
             context,
             archives,
             announcer,
@@ -110,6 +113,15 @@ impl Recordings {
             ((destination.stream, destination.recording), location)
         };
         self.spool.destinations().into_iter().map(upload).collect()
+    }
+
+    /// What keeps this node from storing all streams or `only` one, by the storage's location.
+    pub(crate) fn upload_problems(&self, only: Option<&StreamName>) -> Vec<(String, String)> {
+        let uploads = self.uploads().into_iter();
+        uploads
+            .filter(|((stream, _), _)| only.is_none_or(|only| only == stream))
+            .filter_map(|((stream, _), to)| Some((to, self.spool.status(&stream)?.problem?)))
+            .collect()
     }
 
     /// Waits for the last uploads of a node that stops.

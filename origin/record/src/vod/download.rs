@@ -21,9 +21,9 @@ use http::header::{
 use http::{Method, StatusCode};
 
 use super::layouts::Key;
-use super::problems::{not_served, nothing_stored};
+use super::problems::{has_changed, not_served, nothing_stored};
 use super::progress::Progress;
-use super::versions::Version;
+use super::versions::{Download, Version};
 use super::{Visit, target};
 use crate::archive::Windows;
 use crate::config::RecordLimits;
@@ -40,12 +40,11 @@ pub(super) async fn respond(visit: &Visit<'_>, archive: Arc<Archive>) -> Result<
     let (stream, wanted) = (&visit.target.stream, header(RANGE));
     let (selection, _) = target::select(visit.recordings, &visit.target, visit.parts)?;
     let until = params::number(visit.parts, UNTIL, "a whole number")?;
-    let (versions, this) =
-        (&visit.limits.versions, (visit.client, stream.clone(), selection, until));
+    let (versions, this) = (&visit.recordings.versions, Download::of(visit, selection, until));
     let resumes = wanted.is_some_and(|range| !range.starts_with("bytes=0-"));
     let is_head = visit.parts.method == Method::HEAD;
-    let begun = versions.of(&this).filter(|_| resumes);
-    let Version { mut until, tag: begun_tag } = begun.unwrap_or(Version { until, tag: None });
+    let begun = versions.of(this).filter(|_| resumes).unwrap_or_default();
+    let mut until = begun.until.or(until);
 
     let slot = take_slot(visit, wanted.map_or(Duration::ZERO, |_| SEEK_PATIENCE)).await?;
     let (turn, progress) = (visit.limits.turn(visit.client).await?, Progress::of(visit, selection));
@@ -60,7 +59,7 @@ pub(super) async fn respond(visit: &Visit<'_>, archive: Arc<Archive>) -> Result<
         // Each length of a growing file has other bytes, so a player gets an address for one.
         if wanted.is_some() && !resumes {
             if !is_head {
-                versions.begin(this, Version { until, tag: None });
+                versions.begin(this, Version { until, ..Version::default() }, wanted).await;
             }
             return Ok(redirect(visit, last));
         }
@@ -78,9 +77,19 @@ pub(super) async fn respond(visit: &Visit<'_>, archive: Arc<Archive>) -> Result<
     visit.memory().resize(&mut memory, file.memory_to_read())?;
 
     let tag = file.tag();
-    let is_same = header(IF_RANGE).or(begun_tag.as_deref()).map_or(!grows, |known| known == tag);
+    let is_in_doubt = wanted.is_some_and(|range| begun.is_in_doubt(range));
+    let is_same = match header(IF_RANGE) {
+        Some(known) => known == tag,
+        // Given the whole file, wget would skip its start and append the rest.
+        None if is_in_doubt || begun.tag.is_some_and(|known| known != tag) => {
+            return Err(has_changed(&format!("{UNTIL}={last}")));
+        }
+        None => !grows,
+    };
     if !resumes && !is_head {
-        versions.begin(this, Version { until, tag: Some(tag) });
+        let saved_length = if wanted.is_none() { file.length() } else { 0 };
+        let version = Version { until, tag: Some(tag), saved_length, other_length: 0 };
+        versions.begin(this, version, wanted).await;
     }
     let (mut response, bytes) =
         head_of(&file, wanted.filter(|_| is_same), &file_name(stream, selection));

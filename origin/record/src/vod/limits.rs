@@ -11,7 +11,6 @@ use tokio::time::timeout;
 
 use super::layouts::Layouts;
 use super::problems;
-use super::versions::Versions;
 use crate::download::MayKeep;
 
 /// Requests that read from storage at once.
@@ -29,7 +28,6 @@ pub(super) struct Limits {
     reads: Semaphore,
     client_reads: Turns,
     pub(super) layouts: Layouts,
-    pub(super) versions: Versions,
 }
 
 /// `[limits] playlist_memory`: a quarter for caches, and the rest for requests.
@@ -70,7 +68,6 @@ impl Limits {
             reads: Semaphore::new(READS_MAX),
             client_reads: Turns::new(CLIENT_READS_MAX),
             layouts: Layouts::default(),
-            versions: Versions::default(),
         }
     }
 

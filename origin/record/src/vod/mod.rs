@@ -37,6 +37,7 @@ use http::request::Parts;
 use self::limits::{Limits, Memory};
 use self::problems::{not_found, storage_failed};
 use self::target::Target;
+pub(crate) use self::versions::Versions;
 use headwater_http::Peer;
 use headwater_http::body_guard::Guard;
 use headwater_http::params::{self, PathParam};

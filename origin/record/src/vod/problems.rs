@@ -12,6 +12,15 @@ pub(super) fn invalid(detail: &str) -> Problem {
     Problem::new(StatusCode::BAD_REQUEST, "invalid-query", "Invalid query", detail)
 }
 
+/// `query` asks for the file's present version.
+pub(super) fn has_changed(query: &str) -> Problem {
+    let detail = format!(
+        "the part that you have may be of another version of this file: download it anew, with \
+         {query} in the query so that it can be resumed"
+    );
+    Problem::new(StatusCode::CONFLICT, "recording-changed", "Recording changed", detail)
+}
+
 /// Viewers do not learn the storage's address.
 pub(super) fn storage_failed(error: StorageError) -> Problem {
     if matches!(error, StorageError::NotFound) {
