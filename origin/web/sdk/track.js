@@ -11,7 +11,7 @@ import { backOff, firstOf, pause } from './waiting.js';
 
 /** @import { TrackBuffer } from './buffer.js' */
 /** @import { Downloads } from './downloads.js' */
-/** @import { Playlist, Position, Rendition } from './playlist.js' */
+/** @import { Playlist, Position, Rendition, Segment } from './playlist.js' */
 
 /**
  * @typedef {object} TrackOwner
@@ -88,7 +88,7 @@ export class Track {
     for (let failures = 0; ;) {
       try {
         if (this.#switch?.isUrgent) await this.#recover(0, false);
-        if (this.#position.part === 0) await this.#enterSegment();
+        if (this.#position.part === 0 || this.#isFarBehind(this.#listed())) await this.#enterSegment();
         if (this.#switch?.isUrgent) continue;
         await this.#loadNext();
         failures = 0;
@@ -164,14 +164,13 @@ export class Track {
   async #enterSegment() {
     await this.#switchAtBoundary();
     for (;;) {
-      const { segments, next, segmentMs } = this.#playlist;
+      const { segments, next } = this.#playlist;
       const { seq } = this.#position;
       const following = segments.find(
         (one) => one.seq >= seq && (canStartAt(one) || (one.seq === seq && this.#isContiguous && !one.isGap)),
       );
-      const start = segmentAt(this.#playlist, this.#owner.startTime(this.#playlist));
-      const jumps = seq < 0 || (following && start && start.wall - following.wall > BEHIND_SEGMENTS_MAX * segmentMs);
-      const segment = jumps ? start : following;
+      const jumps = seq < 0 || this.#isFarBehind(following);
+      const segment = jumps ? this.#startSegment() : following;
       if (!next && (!segment || seq < 0)) throw new PlayerError('stream-ended');
       if (segment) {
         this.#position = { seq: segment.seq, part: 0 };
@@ -185,6 +184,17 @@ export class Track {
       }
       await this.#reload(next);
     }
+  }
+
+  /** Where a new viewer would start. */
+  #startSegment() {
+    return segmentAt(this.#playlist, this.#owner.startTime(this.#playlist));
+  }
+
+  /** @param {Segment | undefined} segment */
+  #isFarBehind(segment) {
+    const start = this.#startSegment();
+    return Boolean(segment && start && start.wall - segment.wall > BEHIND_SEGMENTS_MAX * this.#playlist.segmentMs);
   }
 
   /** Makes a prepared switch if its segment is next. */
@@ -226,7 +236,9 @@ export class Track {
     if (beginsNext) {
       this.#position = { seq: seq + 1, part: 0 };
       await this.#switchAtBoundary();
-      if (this.rendition !== rendition) return;
+      // Part by part, a track on a long link would never catch up.
+      const isComplete = this.#playlist.segments.some((one) => one.seq > seq && one.isComplete);
+      if (this.rendition !== rendition || isComplete) return;
       this.#position.part = 1;
     } else {
       const isLast = isWhole || (segment?.isComplete && part + 1 === segment.parts);
