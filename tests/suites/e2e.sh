@@ -3,7 +3,7 @@
 
 # These mostly wait and check neither frame rates nor latency, so the two lists run side by side.
 # Every other file runs with the machine to itself.
-E2E_FIRST=(reconnect dash)
+E2E_FIRST=(dash)
 E2E_SECOND=(publisher events badlink access clockcode servers session ticker)
 SPEC_TIMEOUT_MS=900000
 
