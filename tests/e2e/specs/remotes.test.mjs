@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import fs from 'node:fs';
 import http from 'node:http';
 import { after, before, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { publishRtmp } from '../lib/encoders.mjs';
 import { assertTone, breaksIn, frameChecksums, toneOf, tracksOf } from '../lib/frames.mjs';
 import { ports, startNode } from '../lib/node.mjs';
@@ -55,13 +56,13 @@ function startFfmpeg(t, name, args) {
   return program;
 }
 
-/** Saves a stream's recording once it is longer than the show, and returns the file. */
-async function recorded(node, stream) {
+/** Saves a stream's recording once it is longer than the show, or than `lengthMs`, and returns the file. */
+async function recorded(node, stream, lengthMs = 5500) {
   const { download: path } = await until(
     `${stream} is recorded`,
     async () => {
       const [recording] = (await node.api(`/api/v1/recordings?stream=${stream}`)).recordings;
-      if (Date.parse(recording?.end) - Date.parse(recording?.start) > 5500) return recording;
+      if (Date.parse(recording?.end) - Date.parse(recording?.start) > lengthMs) return recording;
       throw new Error(JSON.stringify(await node.api('/api/v1/sources')));
     },
     40_000,
@@ -184,6 +185,45 @@ test('what fails within a live HLS source is named, and the stream goes on when 
     await assertTone(`-i ${folder}/${name}.mp4`, 440);
   };
   await Promise.all(cases.map(attempt));
+});
+
+test('an HLS source that has just begun or is late once has no pause, and one that stalls has one', async (t) => {
+  ffmpeg(`-stream_loop 6 -i ${SHOW} -map 0:v -c copy -f segment -segment_time 3 ${folder}/uneven-%d.ts`);
+  // When each segment is listed, in seconds after the first request.
+  const schedules = {
+    begun: [0, 3.4, 6, 9.4, 12, 15, 18, 21],
+    stalls: [0, 0, 7.5, 11.4, 14.4, 17, 20, 23],
+    hiccup: [0, 0, 4, 7, 10, 13, 16, 19],
+    slow: [0, 0, 4, 7, 10, 13, 16, 19],
+  };
+  // Until when the response with a segment is held back.
+  const holds = { hiccup: [0, 0, 6.6], slow: [0, 0, 6.8, 9.8, 12.8, 15.8] };
+  const began = {};
+  const server = await serve(async ({ url }) => {
+    const [, name, file] = url.split('/');
+    began[name] ??= Date.now();
+    if (file !== 'index') {
+      const seconds = holds[name]?.[/\d+/.exec(file)[0]] ?? 0;
+      await sleep(Math.max(0, began[name] + seconds * 1000 - Date.now()));
+      return { body: fs.readFileSync(`${folder}/${file}`) };
+    }
+    const listed = schedules[name].filter((seconds) => began[name] + seconds * 1000 <= Date.now());
+    const segments = listed.map((_, number) => `#EXTINF:3,\nuneven-${number}.ts\n`);
+    return { body: `#EXTM3U\n#EXT-X-TARGETDURATION:3\n${segments.join('')}` };
+  });
+  t.after(server.stop);
+  const node = await start(t, 'uneven', {
+    pulls: Object.fromEntries(Object.keys(schedules).map((name) => [name, `${server.url}/${name}/index`])),
+  });
+  const pauses = {};
+  for (const name of Object.keys(schedules)) {
+    const file = await recorded(node, name, 17_000);
+    assert.equal(breaksIn(await frameChecksums(`-i ${file}`), fixture.sent, name), 0);
+    const playlist = String(await download(`${node.url}/hls/${name}/-/video/index.m3u8`));
+    const earlier = Number(/DISCONTINUITY-SEQUENCE:(\d+)/.exec(playlist)[1]);
+    pauses[name] = earlier + [...playlist.matchAll(/DISCONTINUITY$/gm)].length;
+  }
+  assert.deepEqual(pauses, { begun: 0, stalls: 1, hiccup: 0, slow: 1 });
 });
 
 test('a WHIP server that dies is noticed and pushed to again, and a wrong path is named', async (t) => {

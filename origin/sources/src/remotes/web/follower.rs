@@ -17,6 +17,8 @@ use crate::remotes::{TIMEOUT, dial};
 const SEGMENT_BYTES_MAX: usize = 128 << 20;
 const KEY_BYTES_MAX: usize = 1 << 20;
 const RELOAD_MIN: Duration = Duration::from_millis(200);
+/// How much later than its predecessors a segment may be listed and fetched without a pause.
+const JITTER_MAX: Duration = Duration::from_millis(700);
 /// A segment may be listed just before a cache has it.
 const RETRY_PAUSE: Duration = Duration::from_millis(400);
 /// Segments in a row, or reloads, that may fail without ending the source.
@@ -30,6 +32,8 @@ pub(super) struct Segment {
     pub(super) bytes: usize,
     /// Why an earlier one was skipped, if that was lately.
     pub(super) loss: Option<String>,
+    /// How long to wait before starting from it, so that those after it come in time.
+    pub(super) missing_reserve: Duration,
 }
 
 /// Where a follower begins; see [`MediaPlaylist::start`].
@@ -55,6 +59,10 @@ pub(super) struct Follower<'a> {
     key: Option<(Url, [u8; 16])>,
     /// When a segment was last skipped, and why.
     loss: Option<(Instant, String)>,
+}
+
+fn reload_interval(segment: Duration) -> Duration {
+    RELOAD_MIN.max(segment / 3)
 }
 
 impl<'a> Follower<'a> {
@@ -83,7 +91,7 @@ impl<'a> Follower<'a> {
             .next
             .map_or_else(|| playlist.start(*extra, played.as_ref()), |next| playlist.resume(next));
         let last = playlist.segments.last().map(|last| (last.number, last.duration));
-        let interval = last.map_or(Duration::ZERO, |(_, duration)| duration / 3);
+        let interval = last.map_or(RELOAD_MIN, |(_, duration)| reload_interval(duration));
         if self.next.zip(playlist.segments.get(from)).is_some_and(|(next, new)| new.number > next) {
             let cause = "it left the playlist before it was fetched: the link may be too slow";
             self.loss = Some((Instant::now(), cause.into()));
@@ -96,7 +104,7 @@ impl<'a> Follower<'a> {
         }
         self.queue.extend(playlist.segments.drain(from..).filter(|segment| !segment.is_gap));
         (self.has_ended, self.target) = (playlist.has_ended, playlist.target);
-        self.reload_at = Instant::now() + interval.max(RELOAD_MIN);
+        self.reload_at = Instant::now() + interval;
     }
 
     /// The next segment; `None` at the playlist's end.
@@ -113,7 +121,8 @@ impl<'a> Follower<'a> {
                     Ok((content, bytes)) => {
                         self.loss.take_if(|(at, _)| at.elapsed() > LOSS_SHOWN);
                         let loss = self.loss.as_ref().map(|(_, cause)| cause.clone());
-                        return Ok(Some(Segment { listed, content, bytes, loss }));
+                        let missing_reserve = self.missing_reserve(&listed);
+                        return Ok(Some(Segment { listed, content, bytes, loss, missing_reserve }));
                     }
                     Err(error) => {
                         self.loss = Some((Instant::now(), dial::in_words(&error)));
@@ -133,6 +142,15 @@ impl<'a> Follower<'a> {
             }
             tracing::debug!(%error, "skipping a failed request of an HLS source");
         }
+    }
+
+    /// A new segment is seen up to one reload late, which the segments queued after `listed` must cover.
+    fn missing_reserve(&self, listed: &Listed) -> Duration {
+        if self.has_ended {
+            return Duration::ZERO;
+        }
+        let queued = self.queue.iter().map(|segment| segment.duration).sum();
+        (reload_interval(listed.duration) + JITTER_MAX).saturating_sub(queued)
     }
 
     fn is_stalled(&self) -> bool {

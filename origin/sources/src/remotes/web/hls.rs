@@ -28,8 +28,11 @@ const PID_BITS: usize = 13;
 const _: () = assert!(AUDIO_MAX < 1 << (16 - PID_BITS), "each playlist has PIDs of its own");
 /// How long the start waits for alternate audio, and the pause after that has failed.
 const AUDIO_WAIT: Duration = Duration::from_secs(3);
-/// A later segment has run the buffer empty, so all that follows is put off.
+/// A later segment has run the buffer empty.
 const LATE_MAX: Duration = Duration::from_millis(300);
+/// Up to this much is caught up, which leaves no hole, unless it recurs within [`HICCUP_INTERVAL`].
+const HICCUP_MAX: Duration = Duration::from_secs(1);
+const HICCUP_INTERVAL: Duration = Duration::from_secs(30);
 /// Timestamps that go back further, or ahead further at a discontinuity, start anew. The ingest
 /// decides alike.
 const JUMP_MICROS: std::ops::Range<i64> = -500_000..2_500_000;
@@ -48,6 +51,8 @@ struct Sink {
     origin: i64,
     /// How long everything has been put off, in microseconds. It is added to the timestamps.
     delay: i64,
+    /// When the buffer last ran empty.
+    ran_empty: Option<Instant>,
 }
 
 /// One playlist's share of the stream.
@@ -67,6 +72,18 @@ impl Sink {
     fn due(&self, time: i64) -> Instant {
         let elapsed = time.saturating_sub(self.origin).saturating_add(self.delay);
         self.zero + Duration::from_micros(elapsed.max(0).unsigned_abs())
+    }
+
+    /// Puts off all that follows, if the segment that begins at `time` is too late to catch up.
+    fn put_off_if_late(&mut self, time: i64, missing_reserve: Duration) {
+        let late = self.due(time).elapsed();
+        if late <= LATE_MAX {
+            return;
+        }
+        let before = self.ran_empty.replace(Instant::now());
+        if late > HICCUP_MAX || before.is_some_and(|at| at.elapsed() < HICCUP_INTERVAL) {
+            self.delay += (late + missing_reserve).as_micros() as i64;
+        }
     }
 }
 
@@ -142,16 +159,15 @@ impl Lane {
     }
 
     async fn play(&mut self, sink: &Mutex<Sink>, segment: Segment) -> Result<(), PushError> {
-        let Segment { listed, content, bytes, .. } = segment;
+        let Segment { listed, content, bytes, missing_reserve, .. } = segment;
         let start = content.payloads.first().map_or(0, |(time, _)| *time);
         {
             let sink = &mut *sink.lock();
             self.declare(sink, &content.tracks)?;
             sink.frames.count_bytes(bytes);
             self.follow_jump(start, sink.origin, listed.is_discontinuity);
-            let late = sink.due(start.saturating_add(self.offset)).elapsed();
-            if self.index == 0 && late > LATE_MAX {
-                sink.delay += late.as_micros() as i64;
+            if self.index == 0 {
+                sink.put_off_if_late(start.saturating_add(self.offset), missing_reserve);
             }
         }
         // A timestamp that jumps within the segment must not hold it up.
@@ -251,6 +267,7 @@ pub(super) async fn pull(
     {
         bail!("{why}");
     }
+    let start_at = Instant::now() + first.missing_reserve;
     let open = async |(index, (url, language)): (usize, (Url, Option<Language>))| {
         let mut follower = Follower::new(client, url, Beginning { extra: 1, played: None });
         let first = timeout(AUDIO_WAIT, follower.next()).await;
@@ -258,6 +275,7 @@ pub(super) async fn pull(
         (Lane::new(index, language), follower, first)
     };
     let mut alternates = join_all((1..).zip(audio).map(open).collect::<Vec<_>>()).await;
+    sleep_until(start_at).await;
 
     let (publisher, session) = sources.claim(connection).await?;
     let mut sink = Sink {
@@ -267,6 +285,7 @@ pub(super) async fn pull(
         zero: Instant::now(),
         origin: first.content.payloads.first().map_or(0, |(time, _)| *time),
         delay: 0,
+        ran_empty: None,
     };
     // In the playlist's order, which makes the default audio the first.
     let mut lane = Lane::new(0, None);
