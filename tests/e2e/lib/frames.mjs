@@ -4,8 +4,8 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 
 /** Runs ffmpeg or ffprobe without holding up this process's servers. Arguments are separated by spaces. */
-function run(program, args, seconds = 0) {
-  const options = { maxBuffer: 64 << 20, timeout: 60_000 + seconds * 1000, killSignal: 'SIGKILL' };
+function run(program, args, seconds = 0, encoding = 'utf8') {
+  const options = { encoding, maxBuffer: 64 << 20, timeout: 60_000 + seconds * 1000, killSignal: 'SIGKILL' };
   return promisify(execFile)(program, `-hide_banner ${args}`.split(/\s+/), options);
 }
 
@@ -34,6 +34,29 @@ export async function toneOf(input, track = 0) {
 export async function assertTone(input, hertz, track = 0) {
   const tone = await toneOf(input, track);
   assert.ok(Math.abs(tone - hertz) < 20, `${input} has ${tone} Hz, not ${hertz}`);
+}
+
+/** The share of the energy of `samples` that a tone has which advances by `radians` with each. */
+function toneShare(samples, radians) {
+  const sum = (weight) => samples.reduce((total, sample, at) => total + sample * weight(at), 0);
+  const tone = sum((at) => Math.sin(at * radians)) ** 2 + sum((at) => Math.cos(at * radians)) ** 2;
+  return (2 * tone) / (samples.length * sum((at) => samples[at])) || 0;
+}
+
+/** When, in seconds, a steady tone is interrupted: by silence, or by the jump in phase that a lost packet leaves. */
+export async function toneBreaks(input, hertz, seconds) {
+  const [rate, window] = [8000, 200];
+  // The decoder settles in the first half second.
+  const filter = `aresample=${rate},atrim=start_sample=${rate / 2}:end_sample=${rate / 2 + seconds * rate}`;
+  const args = `-nostdin -v error -t ${seconds + 3} ${input} -map 0:a:0 -af ${filter} -ac 1 -f f32le -`;
+  const { stdout } = await run('ffmpeg', args, seconds, 'buffer');
+  const samples = new Float32Array(new Uint8Array(stdout).buffer);
+  assert.equal(samples.length / rate, seconds, `the audio of ${input} ends early`);
+  const breaks = [];
+  for (let at = 0; at + window <= samples.length; at += window / 2) {
+    if (toneShare(samples.subarray(at, at + window), (2 * Math.PI * hertz) / rate) < 0.9) breaks.push(at / rate);
+  }
+  return breaks;
 }
 
 /** How often `frames` skip some of `sent`, which is sent in a loop. Fails if one was never sent. */

@@ -5,7 +5,7 @@ import { X509Certificate } from 'node:crypto';
 import fs from 'node:fs';
 import { before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { assertTone, breaksIn, frameChecksums } from '../lib/frames.mjs';
+import { assertTone, breaksIn, frameChecksums, toneBreaks } from '../lib/frames.mjs';
 import { startMediaMtx } from '../lib/mediamtx.mjs';
 import { ports, startNode } from '../lib/node.mjs';
 import { secondsOr } from '../lib/options.mjs';
@@ -61,8 +61,10 @@ async function startMinio(t) {
 
 /** Publishes the show in a loop, to each path by its own ffmpeg. Returns a function that stops them. */
 function publish(t, targets) {
+  // The tone is made live, because ffmpeg leaves a hole in audio each time it loops a file.
+  const inputs = `-re -stream_loop 999 -i ${folder}/show.mp4 -re -f lavfi -i sine=440:r=48000:d=8000 -ac 2`;
   const programs = targets.map(([server, path, audio], at) => {
-    const args = `-nostdin -v warning -re -stream_loop 999 -i ${folder}/show.mp4 -c:v copy -c:a ${audio} -f rtsp rtsp://${server.at.rtsp}/${path}`;
+    const args = `-nostdin -v warning ${inputs} -c:v copy -c:a ${audio} -f rtsp rtsp://${server.at.rtsp}/${path}`;
     return new Program(`long-show-${at}`, 'ffmpeg', args.split(' '));
   });
   const stop = () => Promise.all(programs.map((program) => program.kill()));
@@ -71,8 +73,18 @@ function publish(t, targets) {
 }
 
 before(() => {
-  ffmpeg(`-f lavfi -i testsrc2=s=640x360:r=${FRAME_RATE}:d=8 -f lavfi -i sine=440:d=8:r=48000 -ac 2
-    -c:v libx264 -preset veryfast -profile:v baseline -g 25 -b:v 800k -c:a aac ${folder}/show.mp4`);
+  ffmpeg(`-f lavfi -i testsrc2=s=640x360:r=${FRAME_RATE}:d=8
+    -c:v libx264 -preset veryfast -profile:v baseline -g 25 -b:v 800k ${folder}/show.mp4`);
+});
+
+test('one lost packet of audio is noticed', async () => {
+  for (const codec of ['aac', 'libopus']) {
+    const [whole, cut] = [`${folder}/${codec}.mka`, `${folder}/${codec}-cut.mka`];
+    ffmpeg(`-f lavfi -i sine=440:d=4:r=48000 -c:a ${codec} ${whole}`);
+    ffmpeg(`-i ${whole} -c copy -bsf:a noise=drop=not(n-100) ${cut}`);
+    assert.deepEqual(await toneBreaks(`-i ${whole}`, 440, 3), [], codec);
+    assert.notDeepEqual(await toneBreaks(`-i ${cut}`, 440, 3), [], codec);
+  }
 });
 
 test('every protocol carries every frame, after a restart of either side too', async (t) => {
@@ -140,13 +152,17 @@ test('every protocol carries every frame, after a restart of either side too', a
     const count = secondsOr(10) * FRAME_RATE;
     await Promise.all(
       inputs.map(async ([name, input]) => {
-        const frames = await frameChecksums(`${input} -frames:v ${count}`, secondsOr(10));
+        const [frames, audioBreaks] = await Promise.all([
+          frameChecksums(`${input} -frames:v ${count}`, secondsOr(10)),
+          toneBreaks(input, 440, secondsOr(10)),
+        ]);
         assert.deepEqual([frames.length, breaksIn(frames, sent, name)], [count, 0], `${name} ${phase}`);
+        assert.deepEqual(audioBreaks, [], `the audio of the ${name} ${phase} breaks at ${audioBreaks} s`);
         await assertTone(input, 440);
       }),
     );
     figures[phase] = { connectedMs, framesEach: count };
-    console.log(`${phase}: ${inputs.length} connections carry ${count} frames each`);
+    console.log(`${phase}: ${inputs.length} connections carry ${count} frames each, and an unbroken tone`);
   }
 
   await check('at first');
