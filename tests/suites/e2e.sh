@@ -7,7 +7,7 @@ E2E_FIRST=(dash)
 E2E_SECOND=(publisher events badlink access clockcode servers session ticker)
 SPEC_TIMEOUT_MS=900000
 
-describe e2e '[FILE…] --release' '22 min' \
+describe e2e '[FILE…] --release' '30 min' \
   'Browsers, encoders and players, as root. FILE is one of tests/e2e/specs, such as starts or latency.'
 run_e2e() {
   local specs
