@@ -335,3 +335,22 @@ test('the first viewer of a source on demand waits for keyframes that are four s
   assert.deepEqual([slow.status, absent.status], [200, 404]);
   assert.match(await absent.text(), /source of absent has not started/);
 });
+
+test('the first viewer of a source on demand waits for a server that packages on demand too', async (t) => {
+  ffmpeg(`-stream_loop 5 -i ${SHOW} -c copy -f segment -segment_time 4 ${folder}/demanded-%d.ts`);
+  let began;
+  const server = await serve(async ({ url }) => {
+    if (url !== '/index') return { body: fs.readFileSync(folder + url) };
+    began ??= sleep(4300).then(Date.now);
+    const firstListed = await began;
+    const length = 1 + Math.floor((Date.now() - firstListed) / 4000);
+    const segments = Array.from({ length }, (_, number) => `#EXTINF:4,\ndemanded-${number}.ts\n`);
+    return { body: `#EXTM3U\n#EXT-X-TARGETDURATION:4\n${segments.join('')}` };
+  });
+  t.after(server.stop);
+  const node = await startNode('remotes-demanded', {
+    env: { HEADWATER_PULL: `[{stream="show",from="${server.url}/index",when="watched"}]` },
+  });
+  t.after(() => node.kill());
+  assert.match(String(await download(`${node.url}/hls/show/index.m3u8`)), /CODECS="avc1[^"]*mp4a/);
+});

@@ -275,14 +275,13 @@ pub(super) async fn pull(
         (Lane::new(index, language), follower, first)
     };
     let mut alternates = join_all((1..).zip(audio).map(open).collect::<Vec<_>>()).await;
-    sleep_until(start_at).await;
 
     let (publisher, session) = sources.claim(connection).await?;
     let mut sink = Sink {
         ingest: TsIngest::new(publisher).with_recoder(aac_recoder),
         frames: Frames::new(session),
         clock: sources.context.clock,
-        zero: Instant::now(),
+        zero: start_at.max(Instant::now()),
         origin: first.content.payloads.first().map_or(0, |(time, _)| *time),
         delay: 0,
         ran_empty: None,
