@@ -10,9 +10,28 @@ build() {
   return "$built"
 }
 
-# Without the examples, which clippy checks.
+# list_tests [WRAPPER…]: builds and lists the tests. Without the examples, which clippy checks.
 list_tests() {
-  cargo nextest list --locked --workspace --tests --list-type binaries-only --message-format json >"$OUT/binaries.json"
+  "$@" cargo nextest list --locked --workspace --tests --list-type binaries-only --message-format json \
+    >"$OUT/binaries.json"
+}
+
+# Naming one test gives every crate the features that it has in tests, so none is compiled twice.
+build_programs() {
+  cargo build --locked --workspace --bins --test workspace
+}
+
+# build_beside COMMAND: like `build`, but runs COMMAND as soon as the programs exist. The tests are compiled meanwhile,
+# at the lowest priority.
+build_beside() {
+  step "set up build" need_nextest && step "build programs" build_programs && sync || return
+  list_tests nice -n 19 >"$OUT/build.out" 2>&1 &
+  local builder=$!
+  "$1"
+  wait "$builder"
+  step "build tests" report $? "$OUT/build.out"
+  built=$?
+  return "$built"
 }
 
 build_release() {

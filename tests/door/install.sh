@@ -122,6 +122,6 @@ setup_unit() {
 }
 
 setup_e2e() {
-  need_apt chromium=chromium nft=nftables ip=iproute2 && need_encoders && need_players &&
+  need_apt chromium=chromium nft=nftables ip=iproute2 openssl=openssl && need_encoders && need_players &&
     need_otlp && need_python_peers && need_npm tests/e2e && need_npm tests/lint
 }

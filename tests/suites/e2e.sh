@@ -1,8 +1,9 @@
 # shellcheck shell=bash
 # Tests with browsers, encoders and players: the files of tests/e2e/specs.
 
-# These mostly wait and check neither frame rates nor latency, so the two lists run side by side.
-# Every other file runs with the machine to itself.
+# These mostly wait and check neither frame rates nor latency, so a compiler may use the time that they leave.
+E2E_UNTIMED=(api asleep operations pages record recorded remotes resume rooms screens sources tokens)
+# The same holds for these, whose two lists also run side by side.
 E2E_FIRST=(dash)
 E2E_SECOND=(publisher events badlink access clockcode servers session ticker)
 SPEC_TIMEOUT_MS=900000
@@ -16,7 +17,10 @@ run_e2e() {
     expect_names "${specs[@]}"
     prepare_e2e && step e2e run_specs "${NAMES[@]}"
   else
-    prepare_e2e && step e2e run_all_specs
+    prepare_e2e || return
+    run_untimed_specs
+    run_paired_specs
+    run_timed_specs
   fi
 }
 
@@ -36,20 +40,33 @@ run_specs() {
     "${files[@]/%/.test.mjs}")
 }
 
-run_all_specs() {
-  local name rest=() status=0
-  for name in $(list_specs); do
-    [[ " ${E2E_FIRST[*]} ${E2E_SECOND[*]} " == *" $name "* ]] || rest+=("$name")
-  done
+run_untimed_specs() {
+  step "e2e untimed" run_specs "${E2E_UNTIMED[@]}"
+}
 
+run_paired_specs() {
+  step "e2e paired" run_both_lists
+}
+
+run_both_lists() {
+  local status=0
   # Printed afterwards, so that the two reports do not interleave.
   run_specs "${E2E_SECOND[@]}" >"$OUT/e2e-second.log" 2>&1 &
   local second=$!
-  run_specs "${E2E_FIRST[@]}" | tee "$OUT/e2e-first.log" || status=1
+  run_specs "${E2E_FIRST[@]}" || status=1
   wait "$second" || status=1
   cat "$OUT/e2e-second.log"
-  run_specs "${rest[@]}" || status=1
-  # Again at the end, where a reader looks.
-  sed --separate --quiet '/failing tests:/,$p' "$OUT"/e2e-{first,second}.log | sed 's/^/  | /'
   return "$status"
+}
+
+# Every file that no list names. These need the machine to themselves.
+run_timed_specs() {
+  local name rest=()
+  for name in $(list_specs); do
+    [[ " ${E2E_UNTIMED[*]} ${E2E_FIRST[*]} ${E2E_SECOND[*]} " == *" $name "* ]] || rest+=("$name")
+  done
+  sync
+  step "e2e timed" run_specs "${rest[@]}"
+  # The earlier failures again at the end, where a reader looks.
+  sed --separate --quiet '/failing tests:/,$p' "$OUT"/e2e-{untimed,paired}.log | sed 's/^/  | /'
 }
