@@ -2,9 +2,13 @@
 import assert from 'node:assert/strict';
 import path from 'node:path';
 import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { sampleLatency } from '../lib/browser.mjs';
 import { playAll, useFixture } from '../lib/fixture.mjs';
 import { OUT, percentile, report } from '../lib/wait.mjs';
+
+/** The node averages HLS viewers over six whole seconds, and a player fetches more than its share when it starts. */
+const AVERAGED_MS = 7000;
 
 const fixture = useFixture('demo', { command: 'demo' });
 
@@ -23,6 +27,7 @@ test('the demo plays by WHEP and by LL-HLS, and its clock code can be read', asy
     }),
   );
   await page.getByText('from the burnt-in clock').nth(1).waitFor();
+  await sleep(AVERAGED_MS);
   const { viewers, hls_viewers: byHls } = await fixture.node.api('/api/v1/streams/demo');
   assert.deepEqual([viewers, byHls], [1, 1], 'each player is counted');
   report('demo', found);
