@@ -11,7 +11,7 @@ use crate::pattern::StreamGlob;
 use crate::policy::Signer;
 use crate::question::{AccessRequest, Action, Grant, Protocol, TokenId, short_hash};
 use crate::refusal::{Reason, Refusal};
-use crate::room::RoomRights;
+use crate::room::{CLERK, RoomRights, SaleRights};
 use crate::settings::Settings;
 
 /// How far the signer's clock may be ahead, in seconds.
@@ -67,6 +67,9 @@ pub(crate) struct Claims {
     play: Option<Texts>,
     /// Other systems' tokens use this name for other things.
     room: Option<Value>,
+    paddle: Option<Value>,
+    name: Option<Value>,
+    bid_limit: Option<Value>,
     api: Option<bool>,
     admin: Option<bool>,
     preview: Option<bool>,
@@ -136,6 +139,13 @@ impl Claims {
         }
         let admin = may_operate && self.admin == Some(true);
         let room = self.room.clone().and_then(|it| serde_json::from_value::<Texts>(it).ok());
+        let is_clerk = may_operate && texts(room.as_ref()).iter().any(|right| right == CLERK);
+        let members = [&self.paddle, &self.name, &self.bid_limit].map(Option::as_ref);
+        let sale = match request.protocol {
+            Protocol::Room => SaleRights::read(is_clerk, members)
+                .map_err(|why| Reason::TokenMalformed.because(format!("the token's {why}")))?,
+            _ => None,
+        };
         let room = RoomRights::named(texts(room.as_ref()));
         if request.protocol == Protocol::Room && room.is_none() && !admin {
             return Err(Reason::NoRight.because("the token needs a room claim, such as [\"read\"]"));
@@ -163,6 +173,7 @@ impl Claims {
             preview: self.preview == Some(true),
             admin,
             room,
+            sale,
             public: false,
             subject,
         })

@@ -85,6 +85,14 @@ impl Credentials {
         self.token.is_none() && self.user.is_none()
     }
 
+    /// Whether it has a token that says `admin`, which is not verified.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn claims_admin(&self) -> bool {
+        let inspected = self.jwt().and_then(|token| crate::signing::inspect(token).ok());
+        inspected.is_some_and(|(_, claims)| claims["admin"] == true)
+    }
+
     /// The token. MediaMTX's clients may send one as the password of any user.
     pub(crate) fn jwt(&self) -> Option<&str> {
         let is_jwt = |text: &&str| text.starts_with("eyJ") && text.matches('.').count() == 2;

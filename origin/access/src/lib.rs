@@ -55,6 +55,8 @@ pub use playback::Viewer;
 pub use question::{AccessRequest, Action, Grant, Nearness, Offer, Protocol, TokenId};
 pub use refusal::{Reason, Refusal};
 pub use room::RoomRights;
+#[doc(hidden)]
+pub use room::{CLERK, SaleRights};
 pub use settings::{Audience, Key, Rule, Secret, Settings, User};
 pub use tickets::Ticket;
 

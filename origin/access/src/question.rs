@@ -9,7 +9,7 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 use crate::credentials::Credentials;
-use crate::room::RoomRights;
+use crate::room::{RoomRights, SaleRights};
 use crate::shares::ClientId;
 
 /// What a caller wants to do.
@@ -193,6 +193,7 @@ pub struct Grant {
     pub(crate) preview: bool,
     pub(crate) admin: bool,
     pub(crate) room: RoomRights,
+    pub(crate) sale: Option<Box<SaleRights>>,
     /// Anybody would get it, so caches may share the response.
     pub(crate) public: bool,
     pub(crate) offer: Option<Box<Offer>>,

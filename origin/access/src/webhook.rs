@@ -10,7 +10,7 @@ use crate::claims::Id;
 use crate::log_limit::LogLimit;
 use crate::question::{AccessRequest, Action, Grant, Offer, Protocol};
 use crate::refusal::{Reason, Refusal};
-use crate::room::RoomRights;
+use crate::room::{CLERK, RoomRights, SaleRights};
 
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -28,6 +28,9 @@ struct Answer {
     subject: Option<Id>,
     admin: Option<bool>,
     room: Option<Value>,
+    paddle: Option<Value>,
+    name: Option<Value>,
+    bid_limit: Option<Value>,
 }
 
 pub(crate) async fn ask(
@@ -71,6 +74,12 @@ pub(crate) async fn ask(
     }
     let room: Vec<String> =
         answer.room.and_then(|it| serde_json::from_value(it).ok()).unwrap_or_default();
+    let members = [&answer.paddle, &answer.name, &answer.bid_limit].map(Option::as_ref);
+    let sale = match request.protocol {
+        Protocol::Room => SaleRights::read(room.iter().any(|right| right == CLERK), members)
+            .map_err(|why| failed(why.into()))?,
+        _ => None,
+    };
     let offer = offer.filter(|_| answer.expires_in.is_some());
     Ok(Grant {
         preview: offer.is_some(),
@@ -79,6 +88,7 @@ pub(crate) async fn ask(
         expires: answer.expires_in.map(|seconds| now.saturating_add(seconds.ceil() as u64)),
         admin,
         room: RoomRights::named(&room).unwrap_or_default(),
+        sale,
         ..Grant::default()
     })
 }

@@ -2,6 +2,7 @@
 
 use super::services::Services;
 use super::*;
+use crate::SaleRights;
 
 /// An origin that trusts a provider's key set, and the provider's private key.
 fn trusting_a_provider(audience: Option<&str>) -> (Access, String) {
@@ -68,4 +69,44 @@ async fn the_nodes_own_keys_need_no_audience() {
     assert_eq!(rights(&origin, SECRET, &json!(null)).await, [true; 4]);
     let described = origin.policy.load().settings.describe().join(" ");
     assert!(described.contains("Without [auth] audience"), "{described}");
+}
+
+/// A token's part in a sale, or the refusal's words.
+async fn sale_rights(access: &Access, key: &str, mut claims: Value) -> Result<SaleRights, String> {
+    claims["play"] = "cam".into();
+    let query = format!("token={}", signed(key, claims));
+    let room = AccessRequest { protocol: Protocol::Room, ..request(Action::Play, "cam", &query) };
+    let grant = access.authorize(&room).await.map_err(|refusal| refusal.to_string())?;
+    Ok(access.sale_rights(&room, &grant))
+}
+
+#[tokio::test]
+async fn a_clerk_is_named_by_this_services_tokens_and_an_unreadable_limit_is_refused() {
+    let (origin, provider) = trusting_a_provider(None);
+    for (key, claims, is_clerk) in [
+        (SECRET, json!({ "room": "clerk" }), true),
+        (SECRET, json!({ "admin": true }), true),
+        (SECRET, json!({ "room": "moderate", "api": true }), false),
+        (&provider, json!({ "room": "clerk" }), false),
+        (&provider, json!({ "room": "clerk", "aud": "headwater" }), true),
+    ] {
+        assert_eq!(
+            sale_rights(&origin, key, claims.clone()).await.unwrap().clerk,
+            is_clerk,
+            "{claims}"
+        );
+    }
+    let claims =
+        json!({ "room": "bid", "paddle": 12, "name": { "given": "Ann" }, "bid_limit": 5e3 });
+    let rights = sale_rights(&origin, SECRET, claims).await.unwrap();
+    assert_eq!(
+        (rights.paddle.as_deref(), rights.name, rights.bid_limit),
+        (Some("12"), None, Some(5_000))
+    );
+    for (member, value) in
+        [("bid_limit", json!("5000")), ("bid_limit", json!(-1)), ("paddle", json!(" "))]
+    {
+        let refusal = sale_rights(&origin, SECRET, json!({ "room": "bid", member: value })).await;
+        assert!(refusal.unwrap_err().contains(member));
+    }
 }
