@@ -13,8 +13,11 @@ pub const ANY_ORIGIN: [(http::HeaderName, &str); 1] = [(ACCESS_CONTROL_ALLOW_ORI
 /// The answer to `OPTIONS` on such a route.
 pub async fn preflight() -> Response {
     let headers = [
-        (ACCESS_CONTROL_ALLOW_METHODS, "GET, POST, PUT, DELETE"),
-        (ACCESS_CONTROL_ALLOW_HEADERS, "Authorization, Content-Type, Last-Event-ID"),
+        (ACCESS_CONTROL_ALLOW_METHODS, "GET, POST, PUT, PATCH, DELETE"),
+        (
+            ACCESS_CONTROL_ALLOW_HEADERS,
+            "Authorization, Content-Type, Last-Event-ID, Idempotency-Key, If-None-Match",
+        ),
         (ACCESS_CONTROL_MAX_AGE, "86400"),
     ];
     (StatusCode::NO_CONTENT, ANY_ORIGIN, headers).into_response()

@@ -37,6 +37,23 @@ pub(crate) struct Members {
     /// How a refused viewer can get access.
     #[serde(skip_serializing_if = "Option::is_none")]
     offer: Option<Box<Offer>>,
+    /// Why a room has refused it, as in a receipt.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<String>,
+    /// What is wrong in the rows of a file.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    errors: Option<Vec<RowError>>,
+}
+
+/// A mistake in a file.
+#[derive(Clone, Debug, Serialize, JsonSchema)]
+#[doc(hidden)]
+pub struct RowError {
+    /// From 1, as a spreadsheet counts; null for the file as a whole.
+    pub row: Option<usize>,
+    pub column: Option<String>,
+    /// Cause and remedy.
+    pub detail: String,
 }
 
 /// `detail` is truncated to this length, since it may echo client input.
@@ -64,6 +81,8 @@ impl Problem {
             detail,
             publisher_elsewhere: None,
             offer: None,
+            reason: None,
+            errors: None,
         };
         Self { status, headers: Vec::new(), body: Box::new(body) }
     }
@@ -78,6 +97,22 @@ impl Problem {
     /// Adds how a refused viewer can get access.
     pub(crate) fn offering(mut self, offer: Option<&Offer>) -> Self {
         self.body.offer = offer.cloned().map(Box::new);
+        self
+    }
+
+    /// Adds a room's reason.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_reason(mut self, reason: String) -> Self {
+        self.body.reason = Some(reason);
+        self
+    }
+
+    /// Adds the mistakes in a file.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_errors(mut self, errors: Vec<RowError>) -> Self {
+        self.body.errors = Some(errors);
         self
     }
 

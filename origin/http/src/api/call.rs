@@ -6,6 +6,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use axum::body::Body;
+use bytes::Bytes;
 use headwater_access::{Access, Action, Grant, Protocol};
 use headwater_media::StreamName;
 use http::header::CONTENT_TYPE;
@@ -17,6 +18,9 @@ use serde::de::DeserializeOwned;
 
 use super::template::Values;
 use crate::{Problem, body, errors, params};
+
+/// Bytes per second of the slowest upload that is waited for.
+const SLOW_UPLOAD_RATE: usize = 128 << 10;
 
 /// A request to the API, whose body is a `B` in JSON.
 pub struct Call<B = NoBody> {
@@ -156,22 +160,46 @@ impl<B> Call<B> {
     pub fn flag(&self, parameter: &Parameter<bool>) -> bool {
         params::flag(&self.parts, parameter.name)
     }
+
+    /// The body's media type, in lower case and without parameters.
+    pub fn media_type(&self) -> String {
+        let kind = self.parts.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
+        kind.and_then(|kind| kind.split(';').next()).unwrap_or_default().trim().to_ascii_lowercase()
+    }
+
+    /// Reads a body of any type and up to `limit` bytes, once. A large one gets more time.
+    pub async fn bytes(&self, limit: usize) -> Result<Bytes, Problem> {
+        let body = std::mem::take(&mut *self.body.lock());
+        let timeout = self.body_timeout + Duration::from_secs((limit / SLOW_UPLOAD_RATE) as u64);
+        body::bytes(body, limit, timeout).await
+    }
 }
 
 impl<B: DeserializeOwned> Call<B> {
     /// Reads the body, once.
     pub async fn body(&self) -> Result<B, Problem> {
-        let kind = self.parts.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
-        let kind = kind.and_then(|kind| kind.split(';').next()).unwrap_or_default();
-        if !kind.trim().eq_ignore_ascii_case("application/json") {
+        if self.media_type() != "application/json" {
             return Err(errors::unsupported_media_type(
                 "send an application/json body, at least {}",
             ));
         }
-        let body = std::mem::take(&mut *self.body.lock());
-        let text = body::text(body, self.body_timeout).await?;
-        parse(&text).map_err(|why| errors::invalid(format!("invalid JSON body: {why}")))
+        parse_body(&self.text().await?)
     }
+
+    /// Like [`Self::body`], but `None` for an empty body. The media type does not matter.
+    pub async fn optional_body(&self) -> Result<Option<B>, Problem> {
+        let text = self.text().await?;
+        (!text.trim().is_empty()).then(|| parse_body(&text)).transpose()
+    }
+
+    async fn text(&self) -> Result<String, Problem> {
+        let body = std::mem::take(&mut *self.body.lock());
+        body::text(body, self.body_timeout).await
+    }
+}
+
+fn parse_body<B: DeserializeOwned>(text: &str) -> Result<B, Problem> {
+    parse(text).map_err(|why| errors::invalid(format!("invalid JSON body: {why}")))
 }
 
 /// An error names the member at fault.

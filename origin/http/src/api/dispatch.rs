@@ -58,7 +58,7 @@ impl Group {
             return preflight().await;
         }
         let decoded = percent_decode_str(parts.uri.path()).decode_utf8_lossy();
-        let Some((path, values)) = self.template_of(&decoded) else {
+        let Some((path, values)) = self.template_of(&parts.method, &decoded) else {
             return if is_options {
                 StatusCode::NO_CONTENT.into_response()
             } else {
@@ -81,8 +81,11 @@ impl Group {
     }
 
     /// Of `lots/{lot}` and `lots/{lot}/close`, the longer applies where both fit.
-    fn template_of(&self, path: &str) -> Option<(&'static str, template::Values)> {
-        let templates = self.operations.iter().map(|operation| operation.path);
+    fn template_of(&self, method: &Method, path: &str) -> Option<(&'static str, template::Values)> {
+        let applies = |operation: &&Arc<Operation>| {
+            !operation.yields_other_methods || operation.method == method
+        };
+        let templates = self.operations.iter().filter(applies).map(|operation| operation.path);
         let fitting = templates.filter_map(|known| Some((known, template::bind(known, path)?)));
         fitting.max_by_key(|(known, _)| known.len())
     }

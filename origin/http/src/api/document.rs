@@ -15,7 +15,8 @@ const JSON: &str = "application/json";
 const ABOUT: &str = "The current state of a node and its cluster. Errors are \
     application/problem+json (RFC 9457). The node's own machine needs no credentials. Other clients \
     need a token or user with the right `api` to read (unless [auth] open = true), and `admin` to \
-    change anything. To moderate a room, `moderate` suffices. Unknown members of a body are \
+    change anything. To moderate a room, `moderate` suffices, and to run a sale, `clerk`. \
+    A change to a room may carry `Idempotency-Key`, so that a repeat acts once. Unknown members of a body are \
     refused, and unknown parameters of a query are ignored.";
 const STREAM: &str = "A stream's name: 1 to 8 segments joined by slashes";
 /// Of access control, and of the node's limits.
@@ -125,8 +126,11 @@ fn describe(operation: &Operation, generators: &mut Generators) -> Value {
         "responses": responses,
     });
     if let Some(schema) = body {
-        described["requestBody"] =
-            json!({ "required": true, "content": { JSON: { "schema": schema } } });
+        let mut content = json!({ JSON: { "schema": schema } });
+        if let Some(media_type) = operation.other_input {
+            content[media_type] = json!({ "schema": { "type": "string" } });
+        }
+        described["requestBody"] = json!({ "required": operation.needs_body, "content": content });
     }
     described
 }

@@ -46,6 +46,10 @@ pub struct Operation {
     parameters: Vec<document::Described>,
     /// Of an answer that is not JSON.
     media_type: &'static str,
+    /// Of a body that it takes in place of JSON.
+    other_input: Option<&'static str>,
+    needs_body: bool,
+    yields_other_methods: bool,
     failures: &'static [u16],
     input: fn(&mut SchemaGenerator) -> Option<Schema>,
     output: fn(&mut SchemaGenerator) -> Vec<Answer>,
@@ -92,6 +96,9 @@ impl<S: Send + Sync + 'static> Scope<'_, S> {
             answers_preflight: false,
             parameters: Vec::new(),
             media_type: "application/octet-stream",
+            other_input: None,
+            needs_body: true,
+            yields_other_methods: false,
             failures: &[],
             input: B::describe,
             output: O::describe,
@@ -132,6 +139,24 @@ impl Operation {
     /// The media type of a handler that returns a plain response.
     pub fn sends(&mut self, media_type: &'static str) -> &mut Self {
         self.media_type = media_type;
+        self
+    }
+
+    /// It also takes a body of this media type.
+    pub fn also_takes(&mut self, media_type: &'static str) -> &mut Self {
+        self.other_input = Some(media_type);
+        self
+    }
+
+    /// For another method its path belongs to a shorter template, whose last name takes the rest.
+    pub fn yields_other_methods(&mut self) -> &mut Self {
+        self.yields_other_methods = true;
+        self
+    }
+
+    /// Its body may be left out.
+    pub fn optional_body(&mut self) -> &mut Self {
+        self.needs_body = false;
         self
     }
 
