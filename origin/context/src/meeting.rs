@@ -49,6 +49,17 @@ pub trait Events: Send + Sync {
     async fn offer(&self, to: &str, event: &KeptEvent) -> Result<(), Undelivered>;
 }
 
+/// The recordings, for those that link to a part of them.
+#[async_trait]
+pub trait Clips: Send + Sync {
+    /// For each span of a stream, the path of its clip, if some of it is recorded.
+    async fn paths(
+        &self,
+        stream: &StreamName,
+        spans: &[(WallTime, WallTime)],
+    ) -> Vec<Option<String>>;
+}
+
 /// The node's place among the others.
 pub trait RelayTree: Send + Sync {
     /// This node's planned parents in the tree of `stream` below `root`, best first.

@@ -4,6 +4,7 @@
 mod api;
 mod archive;
 mod capacity;
+mod clip_links;
 mod config;
 mod disk;
 mod download;

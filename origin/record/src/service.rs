@@ -14,7 +14,7 @@ use crate::recordings::{RecordingStatus, Recordings};
 use crate::{api, vod};
 
 /// Records a node's streams, and serves recordings.
-pub struct RecordService(Arc<Recordings>);
+pub struct RecordService(pub(crate) Arc<Recordings>);
 
 impl RecordService {
     pub fn new(context: &Arc<Context>, events: Arc<dyn Events>) -> Arc<Self> {
