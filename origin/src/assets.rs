@@ -33,7 +33,15 @@ const POLICY: &str = "default-src 'self'; media-src 'self' blob:; worker-src 'se
                       form-action 'self'; object-src 'none'";
 
 /// Pages that fail over to other nodes, and so must be allowed to connect to them.
-const FAILOVER_PAGES: [&str; 4] = ["play.html", "publish.html", "auction.html", "watch.html"];
+const FAILOVER_PAGES: [&str; 7] = [
+    "play.html",
+    "publish.html",
+    "auction.html",
+    "watch.html",
+    "clerk.html",
+    "sale.html",
+    "board.html",
+];
 const FAILOVER_POLICY: &str = "default-src 'self'; media-src 'self' blob: http: https:; \
                              connect-src 'self' http: https: ws: wss:; worker-src 'self' blob:; \
                              img-src 'self' data: http: https:; base-uri 'none'; frame-ancestors 'self'; \
@@ -58,6 +66,12 @@ pub fn find(path: &str) -> Option<&'static Asset> {
         },
     };
     ASSETS.iter().find(|asset| asset.path == name)
+}
+
+/// The response for the page `clerk`, `sale` or `board`.
+pub(crate) fn sale_page(page: &str, request: &HeaderMap) -> Option<Response<Bytes>> {
+    let asset = ASSETS.iter().find(|asset| asset.path.strip_suffix(".html") == Some(page))?;
+    Some(respond(asset, request))
 }
 
 /// The response to a GET for `asset`; for HEAD, drop the body.

@@ -43,9 +43,14 @@ impl Capabilities {
             app.webrtc.clone(),
             Some(observer.clone()),
         );
-        let rooms = RoomService::new(context, replica, app.bridge.clone(), observer.events());
-        let ads = AdService::new(context, rules.share());
         let recordings = RecordService::new(context, observer.events());
+        let rooms = RoomService::new(
+            context,
+            replica,
+            (app.bridge.clone(), observer.events(), recordings.clone()),
+            crate::assets::sale_page,
+        );
+        let ads = AdService::new(context, rules.share());
         let standbys = Standbys::new(context);
         let all: Vec<Arc<dyn Capability>> = vec![
             webrtc.clone(),

@@ -53,7 +53,7 @@ section! {
         /// Where events are posted.
         url: Option<HttpUrl> = None;
         /// Any of "stream.started", "stream.ended", "session.started", "session.ended",
-        /// "lot.closed", "publisher.unhealthy", "recording.finished". Empty: all.
+        /// "lot.closed", "lot.reopened", "publisher.unhealthy", "recording.finished". Empty: all.
         events: Vec<EventName> = Vec::new();
         /// Patterns of the streams whose events are sent. Empty: all.
         streams: Vec<StreamGlob> = Vec::new();
@@ -86,13 +86,14 @@ impl List for Webhook {
 pub struct EventName(String);
 
 impl EventName {
-    const SENT: [&str; 7] = [
+    const SENT: [&str; 8] = [
         "publisher.unhealthy",
         "stream.started",
         "stream.ended",
         "session.started",
         "session.ended",
         "lot.closed",
+        "lot.reopened",
         "recording.finished",
     ];
 

@@ -22,7 +22,7 @@ pub(crate) fn hash_of(line: &[u8]) -> Option<Hash> {
     (stated == digits(hash)).then_some(hash)
 }
 
-fn digits(Hash(bytes): Hash) -> [u8; DIGITS] {
+pub(crate) fn digits(Hash(bytes): Hash) -> [u8; DIGITS] {
     let nibble = |at: usize| (bytes[at / 2] >> (4 - at % 2 * 4)) & 15;
     std::array::from_fn(|at| b"0123456789abcdef"[usize::from(nibble(at))])
 }

@@ -19,8 +19,8 @@ section! {
         open_rooms: u32 = 100_000, in (1, 10_000_000);
         /// Memory for the recent messages of all rooms. Beyond it the longest histories are shortened.
         history: ByteSize = ByteSize::mib(256);
-        /// Messages per second and subject, each for bids and votes, for chat, and for reactions; ten
-        /// seconds' worth may come at once. 0: no limit.
+        /// Messages per second and subject, each for bids and votes, for chat, for reactions, and for reads
+        /// of a sale's catalogue and log; ten seconds' worth may come at once. 0: no limit.
         subject_rate: u32 = 10;
         /// Messages per second and client address. 0: no limit.
         address_rate: u32 = 200;

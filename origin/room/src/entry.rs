@@ -1,6 +1,6 @@
 //! An entry of a room's log: one line of JSON that contains the hash of the entry before it.
 //!
-//! The format of version 1 never changes: every origin must write the same bytes.
+//! The format of a version never changes: every origin must write the same bytes.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,8 +9,10 @@ use aws_lc_rs::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// The `v` of the entries written here.
+/// The `v` of all entries but a sale's.
 pub const VERSION: u64 = 1;
+/// The `v` of a sale's entries, which may have private members.
+pub(crate) const SALE_VERSION: u64 = 2;
 
 /// An entry's members. With ASCII names and integers below 2^53, their JSON is that of RFC 8785.
 pub(crate) type Members = BTreeMap<String, Value>;
@@ -31,6 +33,10 @@ impl Hash {
         bytes?.try_into().ok().map(Self)
     }
 
+    pub(crate) fn short(self) -> u64 {
+        u64::from_be_bytes(self.0.first_chunk().copied().unwrap_or_default())
+    }
+
     /// A key for a list of texts.
     pub(crate) fn key(texts: &[&str]) -> u128 {
         let Self(hash) = Self::of(Value::from(texts).to_string().as_bytes());
@@ -40,7 +46,7 @@ impl Hash {
 
 impl fmt::Display for Hash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        f.write_str(str::from_utf8(&crate::chain::digits(*self)).unwrap_or_default())
     }
 }
 
@@ -73,8 +79,8 @@ impl Head {
     pub(crate) fn append(&mut self, room: &str, time: u64, body: Value) -> String {
         self.seq += 1;
         let mut members = members_of(body);
+        members.entry("v".to_owned()).or_insert(VERSION.into());
         let common = [
-            ("v", VERSION.into()),
             ("room", room.into()),
             ("seq", self.seq.into()),
             ("time", time.into()),

@@ -19,6 +19,11 @@ const RECENT_MAX: usize = 50;
 /// Begins the topic of the message that empties the feed of a deleted room. The time follows.
 const DELETION: &str = "deletion/";
 
+/// The topic of a sale's terms.
+pub(crate) const SALE_TOPIC: &str = "sale";
+/// Begins the topic of a sale's lot. The sale's own limit bounds these.
+const SALE_LOT: &str = "sale/";
+
 /// What a message means for the feed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Effect {
@@ -48,6 +53,16 @@ impl Message {
     pub(crate) fn is_deletion(&self) -> bool {
         matches!(&self.effect, Effect::State(topic) if topic.starts_with(DELETION))
     }
+
+    /// It is about a lot of a sale that is not open. New listeners find those in the catalogue.
+    fn is_of_idle_lot(&self) -> bool {
+        matches!(&self.effect, Effect::State(topic) if topic.starts_with(SALE_LOT))
+            && !self.text.contains(r#""state":"open""#)
+    }
+}
+
+pub(crate) fn sale_lot_topic(lot: &str) -> String {
+    format!("{SALE_LOT}{lot}")
 }
 
 pub(crate) fn deletion_topic(time: u64) -> String {
@@ -66,6 +81,8 @@ pub(crate) struct Feed {
     history: VecDeque<(Position, usize)>,
     history_bytes: usize,
     topics: HashMap<String, Position>,
+    /// The topics that are lots of a sale.
+    sale_lots: usize,
     /// Messages up to here may be missing.
     pub(crate) evicted: Position,
     pub(crate) newest: Cursor,
@@ -116,10 +133,12 @@ impl Feed {
 
     fn set_topic(&mut self, topic: &str, position: Position) {
         let mut outdated = self.topics.insert(topic.to_owned(), position);
-        if self.topics.len() > TOPICS_MAX {
+        self.sale_lots += usize::from(outdated.is_none() && topic.starts_with(SALE_LOT));
+        if self.topics.len() - self.sale_lots > TOPICS_MAX {
             // Questions go first: clients make them.
             let rank = |topic: &str| (topic.starts_with(DELETION), !topic.starts_with("question/"));
-            let oldest = self.topics.iter().min_by_key(|(topic, at)| (rank(topic), **at));
+            let evictable = self.topics.iter().filter(|(topic, _)| !topic.starts_with(SALE_TOPIC));
+            let oldest = evictable.min_by_key(|(topic, at)| (rank(topic), **at));
             outdated =
                 oldest.map(|(topic, _)| topic.clone()).and_then(|topic| self.topics.remove(&topic));
         }
@@ -143,6 +162,11 @@ impl Feed {
         self.get(*self.topics.get(topic)?)
     }
 
+    /// Whether the newest message about a sale's lot has it open.
+    pub(crate) fn shows_open(&self, topic: &str) -> bool {
+        self.state_of(topic).is_some_and(|message| !message.is_of_idle_lot())
+    }
+
     /// The messages after `position`, about `bytes_max` at most.
     pub(crate) fn after(&self, position: Position, bytes_max: usize) -> Vec<Arc<Message>> {
         let mut bytes = 0;
@@ -163,7 +187,8 @@ impl Feed {
         let mut recent = 0;
         let is_wanted = |message: &&Arc<Message>| {
             recent += usize::from(message.effect == Effect::History);
-            self.is_current(message) || message.effect == Effect::History && recent <= RECENT_MAX
+            self.is_current(message) && !message.is_of_idle_lot()
+                || message.effect == Effect::History && recent <= RECENT_MAX
         };
         let mut wanted: Vec<_> = self.messages.values().rev().filter(is_wanted).cloned().collect();
         wanted.reverse();

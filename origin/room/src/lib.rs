@@ -7,11 +7,14 @@
 mod api;
 #[doc(hidden)]
 pub mod backup;
+mod catalogue;
 mod chain;
 mod config;
 pub mod cursor;
+mod demo;
 mod disk;
 pub mod entry;
+mod export;
 mod feed;
 mod host;
 pub mod hub;
@@ -21,8 +24,11 @@ mod metric_help;
 mod replica;
 mod routes;
 pub mod rules;
+mod sealed;
+mod secret;
 #[doc(hidden)]
 mod service;
+mod signature;
 #[doc(hidden)]
 pub mod testing;
 pub mod verify;
@@ -37,12 +43,15 @@ pub use replica::Replica;
 #[doc(hidden)]
 pub use replica::{Export, import_log};
 #[doc(hidden)]
-pub use service::{Replicated, RoomService};
+pub use service::{Replicated, RoomService, SalePages};
 
 /// Parses untrusted bytes as everything that a room reads, for fuzzing.
 #[doc(hidden)]
 pub fn fuzz_target(bytes: &[u8]) {
     let _ = verify::verify(bytes, None);
+    let _ = verify::Audit::default().run(bytes);
+    let _ = catalogue::read_json(bytes);
+    let _ = catalogue::read_csv(bytes, &catalogue::Reading { currency: "EUR", utc_offset: None });
     let _ = rules::Rooms::default().apply_encoded(1, bytes);
     let _ = entry::Head::default().followed_by(bytes);
     let _ = Export::decode(bytes);

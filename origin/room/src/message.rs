@@ -3,8 +3,9 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::catalogue::is_printable;
 use crate::cursor::Cursor;
-use crate::rules::{Choice, INTEGER_MAX, Receipt};
+use crate::rules::{Choice, INTEGER_MAX, Receipt, Refusal};
 
 /// The longest message that is read.
 pub const MESSAGE_BYTES_MAX: usize = 8 << 10;
@@ -56,6 +57,12 @@ impl Refused {
     }
 }
 
+impl From<Refusal> for Refused {
+    fn from(refusal: Refusal) -> Self {
+        Self::new(refusal.reason(), refusal.to_string())
+    }
+}
+
 impl Receipt {
     /// The members of its answer.
     #[must_use]
@@ -64,7 +71,7 @@ impl Receipt {
             Ok((seq, hash)) => {
                 json!({ "kind": "receipt", "accepted": true, "seq": seq, "hash": hash.to_string() })
             }
-            Err(refusal) => Refused::new(refusal.reason(), refusal.to_string()).describe(),
+            Err(refusal) => Refused::from(refusal).describe(),
         };
         merge(&mut answer, json!({ "time": self.time }));
         if let Some((lot, amount)) = &self.bid {
@@ -81,10 +88,21 @@ pub(crate) fn merge(object: &mut Value, more: Value) {
     }
 }
 
+/// A bid or a maximum.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Offer {
+    pub(crate) id: String,
+    pub(crate) lot: String,
+    pub(crate) amount: u64,
+    pub(crate) is_maximum: bool,
+    pub(crate) shown: Option<u64>,
+    pub(crate) currency: Option<String>,
+}
+
 /// What a message asks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Request {
-    Bid { id: String, lot: String, amount: u64, shown: Option<u64> },
+    Bid(Offer),
     Vote { id: String, poll: String, choice: Choice },
     Text { id: String, text: String, is_question: bool },
     Upvote(Cursor),
@@ -119,13 +137,17 @@ impl Incoming {
 
 fn request(message: &Value) -> Result<Request, Refused> {
     Ok(match message["kind"].as_str() {
-        Some("bid") => Request::Bid {
+        Some(kind @ ("bid" | "max-bid")) => Request::Bid(Offer {
+            is_maximum: kind == "max-bid",
+            currency: message["currency"]
+                .as_str()
+                .map(|code| code.chars().take(NAME_MAX).collect()),
             id: name(message, "id")?,
             lot: name(message, "lot")?,
             amount: integer(&message["amount"], "amount")?,
             // Evidence only: a player that has no time yet must still be able to bid.
             shown: message["shown"].as_f64().filter(|it| *it >= 0.0).map(|it| it as u64),
-        },
+        }),
         Some("vote") => Request::Vote {
             id: name(message, "id")?,
             poll: name(message, "poll")?,
@@ -145,11 +167,11 @@ fn request(message: &Value) -> Result<Request, Refused> {
                 Refused::invalid("`question` must be that of a question's message")
             })?)
         }
-        Some("reaction") => Request::Reaction(name(message, "name")?),
+        Some("reaction") => Request::Reaction(printable(name(message, "name")?, "name")?),
         Some("ping") => Request::Ping,
         _ => {
             return Err(Refused::invalid(
-                "`kind` must be bid, vote, chat, question, upvote, reaction or ping",
+                "`kind` must be bid, max-bid, vote, chat, question, upvote, reaction or ping",
             ));
         }
     })
@@ -160,6 +182,14 @@ fn name(message: &Value, member: &str) -> Result<String, Refused> {
     match &message[member] {
         Value::Number(number) => Ok(number.to_string()),
         value => text(value, member, NAME_MAX),
+    }
+}
+
+/// Refuses a name that would look like another, or disturb the text around it.
+pub(crate) fn printable(name: String, what: &str) -> Result<String, Refused> {
+    match is_printable(&name) {
+        true => Ok(name),
+        false => Err(Refused::invalid(format!("`{what}` has a character that cannot be printed"))),
     }
 }
 
@@ -208,10 +238,8 @@ mod tests {
             r#"{"kind":"bid","id":"a","lot":7,"amount":100.0,"shown":12.7,"more":1}"#,
         )
         .request;
-        assert_eq!(
-            request,
-            Ok(Request::Bid { id: "a".into(), lot: "7".into(), amount: 100, shown: Some(12) })
-        );
+        let Ok(Request::Bid(Offer { lot, amount, shown, .. })) = request else { panic!() };
+        assert_eq!((&*lot, amount, shown), ("7", 100, Some(12)));
     }
 
     #[test]

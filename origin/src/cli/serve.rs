@@ -67,23 +67,20 @@ pub(super) fn serve(args: ServeArgs, demo: bool) -> anyhow::Result<()> {
     result
 }
 
-/// Publishes the test stream and prints its player URL.
+/// Publishes the test stream and prints the addresses of its pages.
 fn start_demo(node: &Node, shutdown: CancellationToken) {
     let app = node.app();
     let options = demo_options(&app.config.tree().section());
     match node.addresses().http {
         Some(http) => {
-            let page = format!("{}/play/{}\n", api_url(http), options.stream);
-            tracing::info!(page = %format_args!("{}/examples/auction/{}", api_url(http), options.stream), "the demo's auction");
-            if let Err(error) = super::print(&page) {
+            if let Err(error) = super::print(&demo_pages(&api_url(http), &options)) {
                 tracing::warn!(%error, "cannot print the demo's page");
             }
         }
         None => tracing::warn!("the demo has no player page: [http] enabled = false"),
     }
-    node.rooms().demo.get_or_init(|| options.stream.clone());
-    let auction = demo::auction::run(Arc::clone(&node.rooms().hub), options.stream.clone());
-    tokio::spawn(shutdown.clone().run_until_cancelled_owned(auction));
+    let sale = node.rooms().demo_sale(options.stream.clone());
+    tokio::spawn(shutdown.clone().run_until_cancelled_owned(sale));
     let (streams, sessions, clock) = (app.streams.clone(), app.sessions.clone(), app.clock);
     tokio::spawn(async move {
         match demo::run(options, streams, sessions, clock, shutdown.clone()).await {
@@ -92,6 +89,16 @@ fn start_demo(node: &Node, shutdown: CancellationToken) {
             Err(error) => tracing::error!(%error, "the demo has failed"),
         }
     });
+}
+
+/// The first line is the player's address alone, for scripts.
+fn demo_pages(base: &str, DemoOptions { stream, .. }: &DemoOptions) -> String {
+    format!(
+        "{base}/play/{stream}\n\
+         {base}/rooms/{stream}/-/sale   bid in the demo's sale\n\
+         {base}/rooms/{stream}/-/clerk  run it as its clerk\n\
+         {base}/rooms/{stream}/-/board  the screen in the saleroom\n"
+    )
 }
 
 fn demo_options(demo: &DemoSection) -> DemoOptions {

@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, Error};
+use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand, ValueEnum};
-use headwater_access::{RoomRights, StreamGlob, parse_network, password, signing};
+use headwater_access::{CLERK, RoomRights, StreamGlob, parse_network, password, signing};
 use headwater_media::WallTime;
 use http::Method;
 use serde_json::{Value, json};
@@ -64,8 +65,17 @@ pub(super) struct SignArgs {
     #[arg(long, value_name = "GLOB", group = "rights", value_parser = pattern)]
     publish: Vec<String>,
     /// What it may do in the rooms of the streams that it may play; bids also need --subject
-    #[arg(long, value_name = "RIGHTS", value_delimiter = ',', requires = "play", value_parser = RoomRights::NAMES)]
+    #[arg(long, value_name = "RIGHTS", value_delimiter = ',', requires = "play", value_parser = room_rights())]
     room: Vec<String>,
+    /// What rooms show in place of the subject
+    #[arg(long, value_name = "NUMBER", requires = "room")]
+    paddle: Option<String>,
+    /// The bidder's name, for a sale's clerks and results alone
+    #[arg(long, value_name = "TEXT", requires = "room")]
+    name: Option<String>,
+    /// The most that its won lots, leading bids and maximums may add up to in a sale, in minor units such as cents
+    #[arg(long, value_name = "AMOUNT", requires = "room", value_parser = clap::value_parser!(u64).range(..1 << 53))]
+    bid_limit: Option<u64>,
     /// It may read the API
     #[arg(long, group = "rights")]
     api: bool,
@@ -99,6 +109,10 @@ pub(super) struct SignArgs {
     /// Its aud, for nodes with [auth] audience
     #[arg(long, value_name = "TEXT")]
     audience: Option<String>,
+}
+
+fn room_rights() -> PossibleValuesParser {
+    PossibleValuesParser::new(RoomRights::NAMES.into_iter().chain([CLERK]))
 }
 
 fn pattern(text: &str) -> Result<String, &'static str> {
@@ -192,6 +206,7 @@ fn sign(args: &SignArgs) -> anyhow::Result<()> {
         "exp": unix_now() + args.expires.as_secs(), "sub": args.subject, "jti": id,
         "max_sessions": args.max_sessions, "preview": args.preview, "networks": args.network,
         "countries": args.country, "iss": args.issuer, "aud": args.audience, "room": args.room,
+        "paddle": args.paddle, "name": args.name, "bid_limit": args.bid_limit,
     });
     if let Value::Object(claims) = &mut claims {
         claims.retain(|_, value| ![Value::Null, json!(false), json!([])].contains(value));

@@ -1,7 +1,6 @@
 //! The test stream of `headwater demo`: a moving test pattern with a burnt-in clock, and a tone. It
 //! is published through the same interface as any other stream.
 
-pub(crate) mod auction;
 mod font;
 mod test_pattern;
 mod tone;

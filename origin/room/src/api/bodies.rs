@@ -44,7 +44,7 @@ impl LotBody {
     }
 }
 
-fn currency(code: String) -> Result<String, Refused> {
+pub(super) fn currency(code: String) -> Result<String, Refused> {
     let is_code = code.len() == 3 && code.bytes().all(|byte| byte.is_ascii_uppercase());
     is_code
         .then_some(code)

@@ -9,10 +9,12 @@ use headwater_media::StreamName;
 use http::{Method, StatusCode};
 use schemars::JsonSchema;
 use serde::Serialize;
+use serde_json::{Map, Value};
 
 use super::bodies::{LotBody, PollBody, ProductBody, SlowModeBody};
-use super::visit;
-use crate::message::{NAME_MAX, Refused, text};
+use super::{idempotency_key, visit};
+use crate::hub::Signed;
+use crate::message::{NAME_MAX, Refused, printable, text};
 use crate::rules::Action;
 use crate::service::RoomService;
 
@@ -32,21 +34,39 @@ pub(super) struct ReceiptView {
     hash: String,
     /// Milliseconds since 1970.
     time: u64,
+    room: String,
+    /// A compact JWS over `room`, `seq` and `hash`, by a key of `/rooms/-/keys`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    signature: Option<String>,
+    /// Of a bid, in minor units. That of a maximum is rounded down to the table.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    amount: Option<u64>,
+    /// Of a maximum: the members that its entry has sealed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    private: Option<Map<String, Value>>,
 }
 
-type Done = Result<Json<ReceiptView>, Problem>;
+pub(super) type Done = Result<Json<ReceiptView>, Problem>;
 
-async fn perform(rooms: &RoomService, room: &StreamName, action: Action) -> Done {
-    let receipt = rooms.hub.perform(room, "", action).await?;
-    let (seq, hash) =
-        receipt.outcome.map_err(|refusal| Refused::new(refusal.reason(), refusal.to_string()))?;
+/// A refusal becomes a problem.
+pub(super) fn accepted(room: &StreamName, Signed { receipt, signature, private }: Signed) -> Done {
+    let (seq, hash) = receipt.outcome.map_err(Refused::from)?;
     Ok(Json(ReceiptView {
         kind: "receipt",
         accepted: true,
         seq,
         hash: hash.to_string(),
         time: receipt.time,
+        room: room.to_string(),
+        signature,
+        amount: receipt.bid.map(|(_, amount)| amount),
+        private: private.and_then(|text| serde_json::from_str(&text).ok()),
     }))
+}
+
+async fn perform<B>(rooms: &RoomService, call: &Call<B>, action: Action) -> Done {
+    let (room, key) = (call.stream()?, idempotency_key(call)?);
+    accepted(&room, rooms.hub.perform_once(&room, key.as_deref(), action).await?)
 }
 
 /// The path's `{what}`, of at most `max` characters.
@@ -59,7 +79,10 @@ async fn moderated<B>(rooms: &RoomService, call: &Call<B>) -> Result<StreamName,
     let room = call.stream()?;
     let Err(refusal) = call.allow(Right::Admin).await else { return Ok(room) };
     let may_moderate = refusal.status() == StatusCode::FORBIDDEN
-        && visit(rooms, call, &room).authorize().await.is_ok_and(|client| client.rights.moderate);
+        && visit(rooms, call, &room)
+            .authorize()
+            .await
+            .is_ok_and(|visitor| visitor.client.rights.moderate);
     if may_moderate { Ok(room) } else { Err(refusal) }
 }
 
@@ -71,31 +94,34 @@ pub(super) async fn delete_room(rooms: Arc<RoomService>, call: Call) -> Result<N
 }
 
 pub(super) async fn put_lot(rooms: Arc<RoomService>, call: Call<LotBody>) -> Done {
-    let (room, body) = (call.stream()?, call.body().await?);
-    let lot = name(&call, "lot", NAME_MAX)?;
-    perform(&rooms, &room, Action::PutLot { lot, terms: body.terms()? }).await
+    put_lot_named(&rooms, &call, &call.name("lot")?, call.body().await?).await
 }
 
-pub(super) async fn close_lot(rooms: Arc<RoomService>, call: Call) -> Done {
-    perform(&rooms, &call.stream()?, Action::CloseLot { lot: name(&call, "lot", NAME_MAX)? }).await
+pub(super) async fn put_lot_named<B>(
+    rooms: &RoomService,
+    call: &Call<B>,
+    lot: &str,
+    body: LotBody,
+) -> Done {
+    let lot = printable(text(&lot.into(), "lot", NAME_MAX)?, "lot")?;
+    perform(rooms, call, Action::PutLot { lot, terms: body.terms()? }).await
 }
 
 pub(super) async fn put_poll(rooms: Arc<RoomService>, call: Call<PollBody>) -> Done {
-    let (room, body) = (call.stream()?, call.body().await?);
-    perform(&rooms, &room, body.action(name(&call, "poll", NAME_MAX)?)?).await
+    let poll = printable(name(&call, "poll", NAME_MAX)?, "poll")?;
+    perform(&rooms, &call, call.body().await?.action(poll)?).await
 }
 
 pub(super) async fn close_poll(rooms: Arc<RoomService>, call: Call) -> Done {
-    let room = call.stream()?;
-    perform(&rooms, &room, Action::ClosePoll { poll: name(&call, "poll", NAME_MAX)? }).await
+    perform(&rooms, &call, Action::ClosePoll { poll: name(&call, "poll", NAME_MAX)? }).await
 }
 
 pub(super) async fn show_product(rooms: Arc<RoomService>, call: Call<ProductBody>) -> Done {
-    perform(&rooms, &call.stream()?, call.body().await?.action()?).await
+    perform(&rooms, &call, call.body().await?.action()?).await
 }
 
 pub(super) async fn hide_product(rooms: Arc<RoomService>, call: Call) -> Done {
-    perform(&rooms, &call.stream()?, Action::ShowProduct { product: None }).await
+    perform(&rooms, &call, Action::ShowProduct { product: None }).await
 }
 
 pub(super) async fn delete_message(
@@ -113,14 +139,14 @@ pub(super) async fn delete_message(
 }
 
 pub(super) async fn ban(rooms: Arc<RoomService>, call: Call) -> Done {
-    let room = moderated(&rooms, &call).await?;
+    moderated(&rooms, &call).await?;
     let (subject, banned) =
         (name(&call, "subject", SUBJECT_MAX)?, call.parts.method == Method::PUT);
-    perform(&rooms, &room, Action::Ban { subject, banned }).await
+    perform(&rooms, &call, Action::Ban { subject, banned }).await
 }
 
 pub(super) async fn set_slow_mode(rooms: Arc<RoomService>, call: Call<SlowModeBody>) -> Done {
-    let room = moderated(&rooms, &call).await?;
+    moderated(&rooms, &call).await?;
     let interval_ms = call.body().await?.interval.milliseconds("interval")?;
-    perform(&rooms, &room, Action::SlowMode { interval_ms }).await
+    perform(&rooms, &call, Action::SlowMode { interval_ms }).await
 }

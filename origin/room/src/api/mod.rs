@@ -3,6 +3,7 @@
 mod bodies;
 mod changes;
 mod reading;
+mod sale;
 
 use std::sync::Arc;
 
@@ -19,7 +20,6 @@ use crate::service::RoomService;
 const ROOM: &str = "/api/v1/rooms/{stream}";
 const LOG: &str = "/api/v1/rooms/{stream}/-/log";
 const LOT: &str = "/api/v1/rooms/{stream}/-/lots/{lot}";
-const LOT_END: &str = "/api/v1/rooms/{stream}/-/lots/{lot}/close";
 const POLL: &str = "/api/v1/rooms/{stream}/-/polls/{poll}";
 const POLL_END: &str = "/api/v1/rooms/{stream}/-/polls/{poll}/close";
 const PRODUCT: &str = "/api/v1/rooms/{stream}/-/product";
@@ -28,6 +28,7 @@ const BAN: &str = "/api/v1/rooms/{stream}/-/bans/{subject}";
 const SLOW_MODE: &str = "/api/v1/rooms/{stream}/-/slow-mode";
 /// The statuses with which a room refuses a change.
 const REFUSALS: &[u16] = &[404, 409, 413];
+const KEY_BYTES_MAX: usize = 255;
 const LOT_NAME: Parameter<String> = Parameter::new("lot", "A name of your choice, such as `7`");
 const POLL_NAME: Parameter<String> = Parameter::new("poll", "A name of your choice");
 const CURSOR: Parameter<String> =
@@ -38,6 +39,7 @@ const SUBJECT: Parameter<String> =
 pub(crate) fn add(rooms: Arc<RoomService>, api: &mut Api) {
     use changes::*;
     use reading::*;
+    sale::add(Arc::clone(&rooms), api);
     let mut api = api.with(rooms);
     api.add(
         (Method::GET, "/api/v1/rooms"),
@@ -52,6 +54,8 @@ pub(crate) fn add(rooms: Arc<RoomService>, api: &mut Api) {
     api.add((Method::GET, ROOM), "getRoom", summary, state).checks_access_itself();
     api.add((Method::GET, LOG), "getRoomLog", "A room's log, one entry per line", log)
         .checks_access_itself()
+        .any_origin()
+        .parameter(&PRIVATE)
         .sends("application/x-ndjson");
     let summary = "A backup of the rooms, keys, revocations and settings, for `headwater cluster \
                    restore`. It is not encrypted, and needs `admin`";
@@ -64,12 +68,14 @@ pub(crate) fn add(rooms: Arc<RoomService>, api: &mut Api) {
     api.add((Method::DELETE, ROOM), "deleteRoom", summary, delete_room)
         .parameter(&FORCE)
         .fails(REFUSALS);
-    api.add((Method::PUT, LOT), "putLot", "Creates a lot, or changes its terms", put_lot)
-        .parameter(&LOT_NAME)
-        .fails(REFUSALS);
-    api.add((Method::POST, LOT_END), "closeLot", "Closes a lot now", close_lot)
-        .parameter(&LOT_NAME)
-        .fails(REFUSALS);
+    api.add(
+        (Method::PUT, LOT),
+        "putLot",
+        "Creates a lot outside a sale, or changes its terms",
+        put_lot,
+    )
+    .parameter(&LOT_NAME)
+    .fails(REFUSALS);
     api.add((Method::PUT, POLL), "putPoll", "Opens a poll", put_poll)
         .parameter(&POLL_NAME)
         .fails(REFUSALS);
@@ -116,6 +122,15 @@ impl Sight {
     fn of(grant: &Grant) -> Self {
         if grant.is_anonymous() && !grant.is_admin() { Self::Stranger } else { Self::All }
     }
+}
+
+/// The header with which a repeat of a change acts once.
+fn idempotency_key<B>(call: &Call<B>) -> Result<Option<String>, Refused> {
+    let Some(key) = call.parts.headers.get("idempotency-key") else { return Ok(None) };
+    let key = key.to_str().ok().filter(|key| (1..=KEY_BYTES_MAX).contains(&key.len()));
+    key.map(|key| Some(key.to_owned())).ok_or_else(|| {
+        Refused::invalid(format!("Idempotency-Key has 1 to {KEY_BYTES_MAX} ASCII characters"))
+    })
 }
 
 fn unavailable(why: impl ToString) -> Problem {

@@ -5,21 +5,22 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
-use futures_util::{StreamExt as _, stream};
 use headwater_access::Action;
 use headwater_cluster::cluster::ProposeError;
 use headwater_context::problems::proposal_problem;
 use headwater_http::Problem;
 use headwater_http::api::{Call, Json, Parameter};
 use headwater_media::StreamName;
-use http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_TYPE};
+use http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE};
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 
+use super::sale::clerk;
 use super::{Sight, sight, unavailable, visit};
 use crate::backup::{self, About};
-use crate::hub::{LogReader, Summary};
+use crate::export::{Edition, send_log};
+use crate::hub::Summary;
 use crate::message::Refused;
 use crate::rules::RoomView;
 use crate::service::RoomService;
@@ -28,8 +29,8 @@ pub(super) const LIMIT: Parameter<NonZeroUsize> =
     Parameter::new("limit", "The most to return, up to 1,000").expecting("a whole number from 1");
 pub(super) const AFTER: Parameter<String> =
     Parameter::new("after", "The `next` of the page before");
-/// So much of a log is read before the answer begins, so that damage in it gets a status and a reason.
-const READ_FIRST_BYTES: usize = 2 << 20;
+pub(super) const PRIVATE: Parameter<bool> =
+    Parameter::new("private", "With the reserves, maximums and names of a sale. Needs `clerk`");
 const LIST_MAX: usize = 1_000;
 
 #[derive(Serialize, JsonSchema)]
@@ -80,31 +81,19 @@ pub(super) async fn state(rooms: Arc<RoomService>, call: Call) -> Result<Json<Ro
 
 pub(super) async fn log(rooms: Arc<RoomService>, call: Call) -> Result<Response, Problem> {
     let room = call.stream()?;
-    if sight(&call).await? == Sight::Stranger {
-        let detail = "a room's log names its bidders, voters and bans: read it on the node's \
-                      machine, or with the right `api`";
-        return Err(Refused::new("not-allowed", detail).into());
+    if call.flag(&PRIVATE) {
+        return send_log(&rooms.hub, room, Edition::Private(clerk(&rooms, &call).await?.proof))
+            .await;
     }
-    send_log(rooms.hub.export_log(&room).await.map_err(unavailable)?).await
-}
-
-/// If entries are missing beyond the part that is read first, the response breaks off short of its length.
-async fn send_log(mut reader: LogReader) -> Result<Response, Problem> {
-    let size = reader.remaining();
-    let mut first = Vec::new();
-    while first.len() < READ_FIRST_BYTES
-        && let Some(entries) = reader.next().await.map_err(unavailable)?
+    let sight = sight(&call).await;
+    if sight.as_ref().is_ok_and(|sight| *sight == Sight::All) || clerk(&rooms, &call).await.is_ok()
     {
-        first.extend(entries);
+        return send_log(&rooms.hub, room, Edition::Stored).await;
     }
-    let rest = stream::try_unfold(reader, |mut reader| async move {
-        let next = reader.next().await;
-        let next = next.inspect_err(|error| tracing::warn!(%error, "cannot export a room's log"));
-        next.map(|chunk| chunk.map(|chunk| (chunk, reader)))
-    });
-    let body = Body::from_stream(stream::iter([Ok(first)]).chain(rest));
-    let headers = [(CONTENT_TYPE, "application/x-ndjson"), (CACHE_CONTROL, "no-store")];
-    Ok((headers, [(CONTENT_LENGTH, size)], body).into_response())
+    sight?;
+    let detail = "a room's log names its bidders, voters and bans: read it on the node's machine, \
+                  or with the right `api`";
+    Err(Refused::new("not-allowed", detail).into())
 }
 
 pub(super) async fn backup(service: Arc<RoomService>, call: Call) -> Result<Response, Problem> {

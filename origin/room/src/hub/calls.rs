@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::children::{Interest, Watch};
 use super::storage::Trouble;
-use super::{Hub, Node, within};
+use super::{Hub, Node, Query, within};
 use crate::host::{Post, Posted};
 use crate::replica::CHUNK_BYTES;
 use crate::rules::Operation;
@@ -34,7 +34,7 @@ pub(crate) enum Call {
     ReadLog { room: String, offset: u64 },
     /// From an older origin. Answered by what a new listener would get here.
     Introduction(StreamName),
-    /// From a relay to an origin. Answered by a receipt or a refusal for each.
+    /// From a relay to an origin. Answered by a signed receipt or a refusal for each.
     Decide(Vec<Operation>),
     /// To a host. Answered by the outcome of each.
     PostHere(Vec<(StreamName, Post)>),
@@ -52,6 +52,10 @@ pub(crate) enum Call {
     List { after: String, limit: usize },
     /// To an origin. Answered by nothing, or a refusal.
     Delete { room: StreamName, force: bool },
+    /// From a relay to an origin. Answered by JSON, or a refusal.
+    Sale { room: StreamName, query: Query, proof: Vec<u8> },
+    /// To an origin. Answered by the JWK set of the receipts.
+    Keys,
 }
 
 /// Asks `to`, or the origin that feeds this relay.
@@ -95,7 +99,9 @@ impl Hub {
             Call::Commit(batch) => {
                 encode(async { self.committer()?.decide_all(batch).await }.await)
             }
-            Call::Decide(batch) => encode(async { self.committer()?.decide(batch).await }.await),
+            Call::Decide(batch) => {
+                encode(async { self.committer()?.decide_and_sign(batch).await }.await)
+            }
             Call::Post(posts) => encode(Ok(self.pass_on(posts).await)),
             Call::PostHere(posts) => encode(Ok(self.post_all_here(posts).await)),
             Call::Introduction(room) => encode(Ok(self.introduction(&room))),
@@ -111,6 +117,10 @@ impl Hub {
             Call::Lacking => encode(self.lacking_here().await),
             Call::List { after, limit } => encode(self.list_here(&after, limit).await),
             Call::Delete { room, force } => encode(Ok(self.delete_here(&room, force).await)),
+            Call::Sale { room, query, proof } => {
+                encode(Ok(self.query_for_relay(&room, query, &proof).await))
+            }
+            Call::Keys => encode(self.committer().and_then(|committer| committer.key_set())),
         }
     }
 

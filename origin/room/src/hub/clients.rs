@@ -10,12 +10,14 @@ use serde_json::{Value, json};
 
 use super::batcher::Batcher;
 use super::calls::{Call, ask_or};
-use super::{Hub, within};
+use super::{Hub, Visitor, within};
+use crate::catalogue::is_printable;
 use crate::cursor::Cursor;
 use crate::host::{Author, Post, Posted, count_reaction};
 use crate::limits::RateLimit;
-use crate::message::{Incoming, Refused, Request, TEXT_MAX, merge, text};
-use crate::rules::{Action, INTEGER_MAX, Operation};
+use crate::message::{Incoming, Offer, Refused, Request, TEXT_MAX, merge, text};
+use crate::rules::sale::{Bid, Command, Identity, Source};
+use crate::rules::{self, Action, INTEGER_MAX, Operation, SaleAction};
 
 const FILTER_TIMEOUT: Duration = Duration::from_secs(2);
 /// A subject is in every one of its entries.
@@ -66,6 +68,7 @@ enum Class {
     Durable,
     Text,
     Counted,
+    Read,
 }
 
 #[derive(Default)]
@@ -77,12 +80,22 @@ pub(super) struct ClientLimits {
 impl Hub {
     /// Handles a message and returns its answer. `cursor` is what the client has received, if it listens.
     pub async fn handle(&self, client: &Client, message: &str, cursor: Option<Cursor>) -> Value {
+        self.handle_as(&client.clone().into(), message, cursor).await
+    }
+
+    pub(crate) async fn handle_as(
+        &self,
+        visitor: &Visitor,
+        message: &str,
+        cursor: Option<Cursor>,
+    ) -> Value {
+        let client = &visitor.client;
         let Incoming { id, request } = Incoming::parse(message);
         let newest =
             || self.rooms.lock().get(&client.room).map(|room| room.state.lock().feed.newest);
         let before = cursor.or_else(newest).unwrap_or_default();
         let decided = match request {
-            Ok(request) => self.decide(client, request).await,
+            Ok(request) => self.decide(visitor, request).await,
             Err(refused) => Err(refused),
         };
         let decided = decided.unwrap_or_else(|refused| refused.describe());
@@ -94,21 +107,14 @@ impl Hub {
         answer
     }
 
-    async fn decide(&self, client: &Client, request: Request) -> Result<Value, Refused> {
+    async fn decide(&self, visitor: &Visitor, request: Request) -> Result<Value, Refused> {
+        let client = &visitor.client;
         self.admit(client, &request)?;
         let accepted = json!({ "kind": "receipt", "accepted": true });
         let operation = match request {
             Request::Ping => return Ok(json!({ "kind": "pong" })),
-            Request::Bid { id, lot, amount, shown } => {
-                let sent = self
-                    .node
-                    .live_edge(&client.room)
-                    .unwrap_or_else(|| self.now())
-                    .min(INTEGER_MAX);
-                client.operation(
-                    id,
-                    Action::Bid { lot, amount, shown: shown.map(|shown| shown.min(sent)) },
-                )?
+            Request::Bid(offer) => {
+                client.operation(offer.id.clone(), self.bid_of(visitor, offer)?)?
             }
             Request::Vote { id, poll, choice } => {
                 client.operation(id, Action::Vote { poll, choice })?
@@ -137,7 +143,31 @@ impl Hub {
                 return Ok(accepted);
             }
         };
-        Ok(self.operations.push(operation).await??.describe())
+        Ok(self.submit(operation).await?.describe(&client.room))
+    }
+
+    fn bid_of(&self, visitor: &Visitor, offer: Offer) -> Result<Action, Refused> {
+        let (Offer { id, lot, amount, is_maximum, shown, currency }, client) =
+            (offer, &visitor.client);
+        if amount == 0 {
+            return Err(Refused::new("too-low", "a bid must be above 0"));
+        }
+        let sent = || self.node.live_edge(&client.room).unwrap_or_else(|| self.now());
+        let shown = shown.map(|shown| shown.min(sent()).min(INTEGER_MAX));
+        if !is_maximum && currency.is_none() && visitor.identity == Identity::default() {
+            return Ok(Action::Bid { lot, amount, shown });
+        }
+        let bid = Bid {
+            id,
+            lot,
+            paddle: client.subject.clone().unwrap_or_default(),
+            amount: Some(amount),
+            source: if is_maximum { Source::Max } else { Source::Online },
+            shown,
+            currency,
+            identity: Some(visitor.identity.clone()),
+        };
+        Ok(SaleAction::action(None, rules::Request::Command(Command::Bid(bid))))
     }
 
     /// Checks the client's rights and limits.
@@ -145,7 +175,7 @@ impl Hub {
         let RoomRights { chat, bid, .. } = client.rights;
         let (class, is_allowed, right) = match request {
             Request::Ping => return Ok(()),
-            Request::Bid { .. } => (Class::Durable, bid, "bid"),
+            Request::Bid(_) => (Class::Durable, bid, "bid"),
             Request::Vote { .. } => (Class::Durable, chat || bid, "chat"),
             Request::Text { .. } => (Class::Text, chat, "chat"),
             Request::Upvote(_) | Request::Reaction(_) => (Class::Counted, chat || bid, "chat"),
@@ -162,6 +192,19 @@ impl Hub {
                 format!("a subject has at most {SUBJECT_BYTES_MAX} bytes"),
             ));
         }
+        if client.subject.as_ref().is_some_and(|name| !name.is_empty() && !is_printable(name)) {
+            return Err(Refused::new("not-allowed", "a subject or paddle must be printable"));
+        }
+        self.keep_rates(client, Some(class))
+    }
+
+    /// Counts a request for a sale's catalogue or log. Anonymous clients may share an address.
+    pub(crate) fn admit_read(&self, client: &Client) -> Result<(), Refused> {
+        self.keep_rates(client, client.subject.as_ref().map(|_| Class::Read))
+    }
+
+    /// Without a class, only the address is limited.
+    fn keep_rates(&self, client: &Client, class: Option<Class>) -> Result<(), Refused> {
         let (settings, now, mut limits) = (self.node.settings(), self.now(), self.limits.lock());
         // The address first: a guest chooses its subjects, and each takes memory.
         if client.address.is_some_and(|it| {
@@ -172,7 +215,8 @@ impl Hub {
                 "too many messages from this address ([rooms] address_rate): slow down",
             ));
         }
-        if !limits.subjects.take((client.key(), class), settings.subject_rate, now) {
+        let take = |class| limits.subjects.take((client.key(), class), settings.subject_rate, now);
+        if class.map(take) == Some(false) {
             return Err(Refused::new(
                 "too-many",
                 "too many messages from this subject ([rooms] subject_rate): slow down",

@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 
 use super::Hub;
 use super::calls::{Call, ask};
-use super::commit::Committer;
+use super::clerk::random_id;
+use super::commit::{Committer, Signed};
 use super::reader::LogReader;
 use super::storage::describe;
 use crate::Export;
@@ -51,10 +52,20 @@ impl Hub {
         subject: &str,
         action: Action,
     ) -> Result<Receipt, Refused> {
-        let id = headwater_access::signing::random_text(12).map_err(Refused::unavailable)?;
-        self.operations
-            .push(Operation { room: room.to_string(), subject: subject.to_owned(), id, action })
-            .await?
+        let (room, subject) = (room.to_string(), subject.to_owned());
+        Ok(self.submit(Operation { room, subject, id: random_id()?, action }).await?.receipt)
+    }
+
+    /// Commits one of the operator's actions. With a `key`, a repeat of it acts once.
+    pub(crate) async fn perform_once(
+        &self,
+        room: &StreamName,
+        key: Option<&str>,
+        action: Action,
+    ) -> Result<Signed, Refused> {
+        let asked = Hash::of(&postcard::to_stdvec(&action).map_err(Refused::unavailable)?);
+        let id = key.map_or_else(random_id, |key| Ok(format!("{asked}{key}")))?;
+        self.submit(Operation { room: room.to_string(), subject: String::new(), id, action }).await
     }
 
     /// A room's current state, and the size of its log.
@@ -62,6 +73,17 @@ impl Hub {
     /// # Errors
     /// No origin with a quorum answers.
     pub async fn describe(&self, room: &StreamName) -> Result<(Value, u64), String> {
+        let (mut state, log_bytes) = self.describe_without_catalogue(room).await?;
+        if state.get("sale").is_some()
+            && let Some(lots) = state["lots"].as_array_mut()
+        {
+            lots.append(&mut self.all_lots(room, false, &[]).await.map_err(|error| error.detail)?);
+        }
+        Ok((state, log_bytes))
+    }
+
+    /// A sale's lots may not fit into one of the cluster's messages.
+    async fn describe_without_catalogue(&self, room: &StreamName) -> Result<(Value, u64), String> {
         let (text, log_bytes): (String, u64) = match self.committer {
             Some(_) => self.describe_here(room).await?,
             None => ask(&*self.node, None, &Call::Describe(room.clone())).await?,
@@ -73,8 +95,9 @@ impl Hub {
         self.node.catch_up().await?;
         let (rooms, empty) = (self.committer()?.replica.rooms(), Room::default());
         let room = rooms.room(name.as_str()).unwrap_or(&empty);
-        let described = json!(room.view(Some(name.as_str())));
-        Ok((described.to_string(), room.head.bytes))
+        let mut view = room.view(Some(name.as_str()));
+        view.sale = rooms.sale(name.as_str()).map(|room| room.sale.view());
+        Ok((json!(view).to_string(), room.head.bytes))
     }
 
     /// Up to `limit` rooms, and 1,000 at most, whose names follow `after`.
@@ -95,14 +118,14 @@ impl Hub {
         limit: usize,
     ) -> Result<Vec<Summary>, String> {
         self.node.catch_up().await?;
+        let rooms = self.committer()?.replica.rooms();
         let summary = |(name, room): (&String, &Room)| Summary {
             room: name.clone(),
             seq: room.head.seq,
             bytes: room.head.bytes,
-            lots: room.lots.len(),
-            open_lots: room.open_lots().count(),
+            lots: room.lots.len() + rooms.sale(name).map_or(0, |room| room.sale.lots().len()),
+            open_lots: rooms.open_lots(name).count(),
         };
-        let rooms = self.committer()?.replica.rooms();
         Ok(rooms.after(after).take(limit.min(LIST_MAX)).map(summary).collect())
     }
 
@@ -128,7 +151,7 @@ impl Hub {
     /// No origin with a quorum answers, or none has the log.
     #[doc(hidden)]
     pub async fn export_log(&self, room: &StreamName) -> Result<LogReader, String> {
-        let (state, bytes) = self.describe(room).await?;
+        let (state, bytes) = self.describe_without_catalogue(room).await?;
         if let Some(committer) = &self.committer
             && let Some(lost @ Defect::Lost(..)) =
                 committer.replica.state().logs.defects.get(room.as_str())
@@ -211,7 +234,8 @@ fn deletable(committer: &Committer, name: &str) -> Result<(Head, Option<u64>), R
     let rooms = committer.replica.rooms();
     let room =
         rooms.room(name).ok_or_else(|| Refused::new("not-found", "there is no such room"))?;
-    match room.open_lots().next() {
+    let open = rooms.open_lots(name).next();
+    match open {
         Some(lot) => Err(Refused::new("in-use", format!("the lot {lot} is open: close it first"))),
         None => Ok((room.head, rooms.deleted_at(name))),
     }

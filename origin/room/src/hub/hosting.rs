@@ -40,6 +40,9 @@ impl Hub {
         }
         if let Some(room) = replicated.rooms.room(name.as_str()) {
             host.send_states(&mut state.feed, room, now);
+            if let Some(sale) = replicated.rooms.sale(name.as_str()) {
+                host.send_sale(&mut state.feed, sale, room.head, now);
+            }
         }
         state.is_ready = true;
     }

@@ -9,10 +9,12 @@ use headwater_media::StreamName;
 use serde_json::json;
 use tokio::sync::watch;
 
-use super::{Client, Hub, OpenRoom, count_refusal};
+use super::confidant::Confidant;
+use super::{Client, Hub, OpenRoom, Visitor, count_refusal};
 use crate::cursor::Cursor;
 use crate::feed::Message;
 use crate::message::Refused;
+use crate::sealed;
 
 /// About as much as is written to a client at once.
 const BATCH_BYTES_MAX: usize = 32 << 10;
@@ -26,6 +28,7 @@ pub struct Listener {
     cursor: Option<Cursor>,
     /// Whose shares it counts against.
     holders: Vec<Holder>,
+    confidant: Option<Box<Confidant>>,
 }
 
 /// Somebody who has a share of a node's listeners.
@@ -62,12 +65,22 @@ impl Hub {
         client: &Client,
         after: Option<Cursor>,
     ) -> Result<Listener, Refused> {
-        let mut holders = vec![Holder::Everybody];
+        self.listen_for(&client.clone().into(), after)
+    }
+
+    pub(crate) fn listen_for(
+        self: &Arc<Self>,
+        visitor: &Visitor,
+        after: Option<Cursor>,
+    ) -> Result<Listener, Refused> {
+        let (client, mut holders) = (&visitor.client, vec![Holder::Everybody]);
         if let Some(address) = client.address {
             holders.extend(client.subject.clone().map(Holder::Subject));
             holders.push(Holder::Network(client_network(address)));
         }
-        self.listen_within(&client.room, after, holders)
+        let mut listener = self.listen_within(&client.room, after, holders)?;
+        listener.confidant = Confidant::of(visitor);
+        Ok(listener)
     }
 
     fn listen_within(
@@ -90,6 +103,7 @@ impl Hub {
             room,
             cursor,
             holders,
+            confidant: None,
         })
     }
 
@@ -135,9 +149,29 @@ impl Listener {
                 return messages;
             }
             if self.is_up_to_date() {
-                // The room, and so the sender, lives as long as this listener.
-                drop(self.changes.changed().await);
+                let standings = self.wait().await;
+                if !standings.is_empty() {
+                    return standings;
+                }
             }
+        }
+    }
+
+    /// Waits for a change of the feed, or for the standings that an origin was asked for.
+    async fn wait(&mut self) -> Vec<(Cursor, String)> {
+        let cursor = self.cursor();
+        // The room, and so the sender, lives as long as this listener.
+        let changed = self.changes.changed();
+        let Some(confidant) = &mut self.confidant else {
+            drop(changed.await);
+            return Vec::new();
+        };
+        tokio::select! {
+            biased;
+            answer = confidant.answer() => {
+                confidant.catch_up(answer, &self.room.state.lock().feed, cursor, self.hub.now())
+            }
+            _ = changed => Vec::new(),
         }
     }
 
@@ -151,6 +185,12 @@ impl Listener {
         let feed = &state.feed;
         if !state.is_ready {
             return Vec::new();
+        }
+        if let Some(confidant) = &mut self.confidant {
+            if self.cursor.is_some_and(|cursor| cursor.position < feed.evicted) {
+                confidant.start_over();
+            }
+            confidant.attend(&self.hub, feed);
         }
         let copy = |message: &Arc<Message>| (message.cursor, message.text.clone());
         let mark = |kind, cursor: Cursor| {
@@ -193,7 +233,11 @@ impl Listener {
             };
             !is_repeat
         };
-        batch.iter().filter(is_new).map(copy).collect()
+        let readable = |message: &Arc<Message>| match sealed::addressee(message) {
+            Some(_) => Some((message.cursor, self.confidant.as_ref()?.open(message)?)),
+            None => Some(copy(message)),
+        };
+        batch.iter().filter(is_new).filter_map(readable).collect()
     }
 }
 

@@ -3,22 +3,27 @@
 mod batcher;
 mod calls;
 mod children;
+mod clerk;
 mod clients;
 mod commit;
+mod confidant;
 mod durable;
 mod following;
 mod handover;
 mod holdings;
 mod hosting;
 mod listener;
+mod queries;
 mod reader;
 mod repair;
 mod reports;
+mod shared_reads;
 mod storage;
 #[cfg(test)]
 mod tests;
 mod timekeeper;
 mod upkeep;
+mod visitor;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -33,8 +38,10 @@ use tokio::sync::{Notify, Semaphore, watch};
 use self::batcher::Batcher;
 pub(crate) use self::calls::Call;
 use self::children::{Child, Mailbox};
+pub(crate) use self::clerk::{Clerk, random_id};
 pub use self::clients::Client;
 use self::clients::ClientLimits;
+pub(crate) use self::commit::Signed;
 use self::commit::{Committer, Decided};
 #[doc(hidden)]
 pub use self::durable::Summary;
@@ -44,8 +51,14 @@ use self::holdings::Checks;
 pub use self::holdings::STILL_CHECKING;
 pub use self::listener::Listener;
 use self::listener::ListenerCounts;
+use self::queries::PublicAnswer;
+pub(crate) use self::queries::{PAGE_LOTS_MAX, Query};
 #[doc(hidden)]
 pub use self::reader::{LogReader, Missing};
+use self::shared_reads::SharedReads;
+#[doc(hidden)]
+pub use self::visitor::Vouched;
+pub(crate) use self::visitor::{GUEST_PREFIX, Visitor};
 use crate::Replica;
 use crate::cursor::Position;
 use crate::feed::Feed;
@@ -181,6 +194,18 @@ pub trait Node: Send + Sync + 'static {
         false
     }
 
+    /// On an origin: 32 secret bytes that all origins have, from which the key for receipts comes.
+    #[doc(hidden)]
+    fn receipt_seed(&self) -> Option<Vec<u8>> {
+        None
+    }
+
+    /// On an origin: checks the credentials that a relay's client has shown for a room.
+    #[doc(hidden)]
+    async fn vouch(&self, _room: &StreamName, _proof: &[u8]) -> Result<Vouched, String> {
+        Ok(Vouched::default())
+    }
+
     /// The ids of this origin's receivers of closings, which are the same on all origins.
     fn closing_receivers(&self) -> Option<BTreeSet<String>> {
         None
@@ -255,6 +280,10 @@ pub struct Hub {
     /// Rooms with reactions or upvotes that are not passed on yet.
     counting: Mutex<HashSet<StreamName>>,
     operations: Batcher<Operation, Decided>,
+    /// Held for an operation that may be large, so that no batch has two.
+    large_operations: tokio::sync::Mutex<()>,
+    /// By room and query.
+    public_reads: SharedReads<(StreamName, Vec<u8>), PublicAnswer>,
     /// By host.
     posts: Mutex<HashMap<u64, Posts>>,
     /// Asks for the newest message of rooms that this node takes over, by origin.
@@ -287,6 +316,8 @@ impl Hub {
             unsettled: Mutex::default(),
             upkeep: Notify::new(),
             counting: Mutex::default(),
+            large_operations: tokio::sync::Mutex::default(),
+            public_reads: SharedReads::default(),
             posts: Mutex::default(),
             handovers: Mutex::default(),
             handover_fetches: Semaphore::new(handover::FETCHES_MAX),

@@ -12,7 +12,7 @@ use super::commit::Committer;
 use super::reader::LogReader;
 use crate::chain;
 use crate::entry::Head;
-use crate::rules::{Note, Unreported, is_closing};
+use crate::rules::{Note, Unreported, event_of};
 
 /// Rooms that are reported to one receiver at once. A room's closings go in their order.
 const ROOMS_MAX: usize = 8;
@@ -136,7 +136,7 @@ async fn send(committer: &Committer, receiver: &str, room: &str, part: Unreporte
     // A log that cannot be read is a fault of its own.
     while let Ok(Some(entries)) = reader.next().await {
         for line in chain::lines(&entries) {
-            let closes = serde_json::from_slice(line).is_ok_and(|entry| is_closing(&entry));
+            let closes = serde_json::from_slice(line).is_ok_and(|entry| event_of(&entry).is_some());
             if closes && !node.offer_closing(receiver, &name, &String::from_utf8_lossy(line)).await
             {
                 return reached;

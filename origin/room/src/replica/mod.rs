@@ -17,7 +17,7 @@ pub(crate) use self::logs::Defect;
 use self::logs::{Logs, Unwritten};
 pub use self::snapshot::{Export, import_log};
 use crate::disk::{Disk, Folder, file_of};
-use crate::entry::Head;
+use crate::entry::{Head, canonical};
 use crate::rules::{Batch, Rooms};
 
 /// How much of a log is read at once: half of what the cluster's messages hold.
@@ -122,8 +122,12 @@ impl Replica {
             logs.append(line.room, from, &line.text, until);
         }
         self.changes.send_replace(());
-        // A released proposer ignores the time.
-        postcard::to_stdvec(&(effects.applied, rooms.time())).map_err(io::Error::other)
+        let disclose =
+            |(operation, receipt)| Some(canonical(&rooms.disclosure(operation, receipt)?));
+        let answered = batch.operations.iter().zip(&effects.applied.receipts);
+        let disclosures: Vec<_> = answered.map(disclose).collect();
+        // A released proposer reads only the first part.
+        postcard::to_stdvec(&(effects.applied, rooms.time(), disclosures)).map_err(io::Error::other)
     }
 
     /// Notes an election.

@@ -1,7 +1,7 @@
 //! The rooms' part of a snapshot or a backup.
 //!
 //! It is the postcard of [`Rooms`]. If there is more to say, the byte 2 follows, the rules' extension,
-//! and what is unwritten. Released versions read the first part alone.
+//! and what is unwritten; or the byte 3, those two, and the sales. Released versions read the first part alone.
 
 use std::io::{self, Read};
 use std::path::Path;
@@ -9,12 +9,16 @@ use std::path::Path;
 use super::logs::{Logs, Unwritten};
 use crate::disk::{Disk as _, Folder, file_of};
 use crate::entry::Head;
-use crate::rules::{Effects, Rooms, UnknownFormat};
+use crate::rules::{Effects, Rooms, Sales, UnknownFormat};
 
 const FORMAT: u8 = 2;
+const FORMAT_WITH_SALES: u8 = 3;
 
 pub(super) fn encode(rooms: &Rooms, unwritten: &Unwritten) -> Vec<u8> {
     let encoded = match rooms.extension() {
+        extension if !rooms.sales().is_empty() => {
+            postcard::to_stdvec(&(rooms, FORMAT_WITH_SALES, extension, unwritten, rooms.sales()))
+        }
         None if *rooms == Rooms::default() => Ok(Vec::new()),
         None if unwritten.is_empty() => postcard::to_stdvec(rooms),
         extension => postcard::to_stdvec(&(rooms, FORMAT, extension, unwritten)),
@@ -29,12 +33,15 @@ pub(super) fn decode(snapshot: &[u8]) -> io::Result<(Rooms, Unwritten)> {
     }
     let (mut rooms, rest) =
         postcard::take_from_bytes::<Rooms>(snapshot).map_err(io::Error::other)?;
-    let (extension, unwritten) = match rest {
+    let ((extension, unwritten), sales) = match rest {
         [] => Default::default(),
-        [FORMAT, rest @ ..] => postcard::from_bytes(rest).map_err(io::Error::other)?,
+        [FORMAT, rest @ ..] => {
+            (postcard::from_bytes(rest).map_err(io::Error::other)?, Sales::default())
+        }
+        [FORMAT_WITH_SALES, rest @ ..] => postcard::from_bytes(rest).map_err(io::Error::other)?,
         _ => return Err(io::Error::new(io::ErrorKind::Unsupported, UnknownFormat)),
     };
-    rooms.set_extension(extension);
+    rooms.complete(extension, sales);
     Ok((rooms, unwritten))
 }
 
@@ -88,7 +95,7 @@ impl Export {
     /// The number of lots that take bids.
     #[must_use]
     pub fn open_lots(&self) -> usize {
-        self.0.iter().map(|(_, room)| room.open_lots().count()).sum()
+        self.0.iter().map(|(name, _)| self.0.open_lots(name).count()).sum()
     }
 
     /// Leaves a room out.

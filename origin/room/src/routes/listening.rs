@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::cursor::Cursor;
-use crate::hub::{Client, Hub, Listener};
+use crate::hub::{Hub, Listener, Visitor};
 use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade, close_code};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
 use futures_util::stream::{self, FuturesOrdered};
 use futures_util::{SinkExt as _, StreamExt as _};
-use headwater_access::{RoomRights, Ticket};
+use headwater_access::{CLERK, RoomRights, Ticket};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
@@ -30,7 +30,7 @@ const PING_INTERVAL: Duration = Duration::from_secs(25);
 pub(super) struct Listening {
     pub(super) hub: Arc<Hub>,
     pub(super) listener: Listener,
-    pub(super) client: Client,
+    pub(super) visitor: Visitor,
     pub(super) takes_guests: bool,
     pub(super) ticket: Ticket,
     pub(super) closing: CancellationToken,
@@ -38,16 +38,18 @@ pub(super) struct Listening {
 
 impl Listening {
     fn welcome(&self) -> (Cursor, String) {
-        let RoomRights { chat, bid, moderate } = self.client.rights;
-        let held = [true, chat, bid && self.client.subject.is_some(), moderate];
+        let Visitor { client, is_clerk, .. } = &self.visitor;
+        let RoomRights { chat, bid, moderate } = client.rights;
+        let held = [true, chat, bid && client.subject.is_some(), moderate, *is_clerk];
         let rights: Vec<_> = RoomRights::NAMES
-            .iter()
+            .into_iter()
+            .chain([CLERK])
             .zip(held)
             .filter_map(|(name, held)| held.then_some(name))
             .collect();
         let cursor = self.listener.cursor();
         let welcome = json!({
-            "kind": "welcome", "cursor": cursor.to_string(), "time": self.hub.now(), "subject": self.client.subject,
+            "kind": "welcome", "cursor": cursor.to_string(), "time": self.hub.now(), "subject": client.subject,
             "rights": rights, "guests": self.takes_guests,
         });
         (cursor, welcome.to_string())
@@ -100,8 +102,8 @@ impl Listening {
 
     /// Returns why the node closes the socket, unless the client is gone.
     async fn serve(mut self, socket: &mut WebSocket) -> Option<(u16, &'static str)> {
-        let (hub, client) = (Arc::clone(&self.hub), self.client.clone());
-        let (hub, client) = (&hub, &client);
+        let (hub, visitor) = (Arc::clone(&self.hub), self.visitor.clone());
+        let (hub, visitor) = (&hub, &visitor);
         let mut pending = FuturesOrdered::new();
         let mut pings = tokio::time::interval(PING_INTERVAL);
         pings.tick().await;
@@ -124,7 +126,7 @@ impl Listening {
                         Ok(_) => continue,
                         Err(_) => return Some((close_code::SIZE, "the message is too large, or malformed")),
                     };
-                    pending.push_back(async move { Message::text(hub.handle(client, &text, Some(cursor)).await.to_string()) });
+                    pending.push_back(async move { Message::text(hub.handle_as(visitor, &text, Some(cursor)).await.to_string()) });
                 }
                 _ = pings.tick() => outgoing.push(Message::Ping(Default::default())),
             }

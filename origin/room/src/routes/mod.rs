@@ -1,6 +1,8 @@
 //! `/rooms/{stream}`: a WebSocket, or `POST` for one message and `/-/events` to listen.
+//! Below it are a sale's pages and catalogue.
 
 mod listening;
+mod sale;
 
 use crate::config::Rooms;
 use crate::service::RoomService;
@@ -11,8 +13,9 @@ use headwater_http::errors;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::hub::Client;
+use crate::hub::{Client, GUEST_PREFIX, Visitor};
 use crate::message::{self, NAME_MAX, Refused};
+use crate::rules::sale::Identity;
 use axum::body::Body;
 use axum::extract::ws::WebSocketUpgrade;
 use axum::extract::{FromRequestParts as _, State};
@@ -20,7 +23,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Extension, Json, Router};
 use headwater_access::request::HttpRequest;
-use headwater_access::{AccessRequest, Action, Grant, Nearness, Protocol, RoomRights};
+use headwater_access::{AccessRequest, Action, Grant, Nearness, Protocol, RoomRights, SaleRights};
 use headwater_media::StreamName;
 use http::StatusCode;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue, RETRY_AFTER};
@@ -58,9 +61,9 @@ impl<'a> Visit<'a> {
     }
 
     /// Decides a single request.
-    pub(crate) async fn authorize(&self) -> Result<Client, Problem> {
+    pub(crate) async fn authorize(&self) -> Result<Visitor, Problem> {
         let grant = self.context.access.authorize(&self.question).await;
-        self.client(
+        self.visitor(
             &grant.map_err(|refusal| errors::refused(&refusal, self.http, &self.context.access))?,
         )
     }
@@ -70,12 +73,27 @@ impl<'a> Visit<'a> {
         self.context.access.needs_no_credentials(&self.question)
     }
 
-    fn client(&self, grant: &Grant) -> Result<Client, Problem> {
+    pub(crate) fn has_credentials(&self) -> bool {
+        !self.question.credentials.is_empty()
+    }
+
+    /// Whether it has credentials other than an operator's token, which may not allow to listen.
+    pub(crate) fn may_name_a_clerk(&self) -> bool {
+        self.has_credentials() && !self.question.credentials.claims_admin()
+    }
+
+    fn visitor(&self, grant: &Grant) -> Result<Visitor, Problem> {
         let (access, AccessRequest { address, nearness, .. }) =
             (&self.context.access, &self.question);
+        let SaleRights { clerk, paddle, name, bid_limit, .. } =
+            access.sale_rights(&self.question, grant);
+        let subject = grant.subject().map(str::to_owned);
+        let hidden =
+            subject.clone().filter(|subject| paddle.as_ref().is_some_and(|shown| shown != subject));
+        let identity = Identity { subject: hidden, name, limit: bid_limit };
         let mut client = Client {
             room: self.room.clone(),
-            subject: grant.subject().map(str::to_owned),
+            subject: paddle.or(subject),
             rights: access.room_rights(&self.question, grant),
             address: Some(*address)
                 .filter(|address| !access.is_own(*address) || *nearness == Nearness::Proxied),
@@ -84,11 +102,12 @@ impl<'a> Visit<'a> {
             .filter(|_| client.subject.is_none() && self.takes_guests())
         {
             let name = message::text(&name.into(), "name", NAME_MAX / 2)?;
-            client.subject = Some(format!("guest:{}", name.trim()));
+            let name = message::printable(name.trim().to_owned(), "name")?;
+            client.subject = Some(format!("{GUEST_PREFIX}{name}"));
             client.rights =
                 RoomRights { moderate: client.rights.moderate, ..RoomRights::PARTICIPANT };
         }
-        Ok(client)
+        Ok(Visitor { client, identity, is_clerk: clerk, proof: self.rooms.proof(&self.question) })
     }
 
     fn takes_guests(&self) -> bool {
@@ -124,13 +143,13 @@ impl<'a> Visit<'a> {
             .map(|text| text.parse())
             .transpose()
             .map_err(|why| Refused::invalid(format!("after: {why}")))?;
-        let client = self.client(ticket.grant())?;
+        let visitor = self.visitor(ticket.grant())?;
         let listener = rooms
             .hub
-            .listen_as(&client, after)
+            .listen_for(&visitor, after)
             .map_err(|refused| errors::limit_reached(refused.detail, 5))?;
         let (hub, closing) = (Arc::clone(&rooms.hub), self.context.closing.clone());
-        Ok(Listening { client, takes_guests: self.takes_guests(), hub, listener, ticket, closing })
+        Ok(Listening { visitor, takes_guests: self.takes_guests(), hub, listener, ticket, closing })
     }
 }
 
@@ -143,11 +162,17 @@ async fn listen(
     let upgrade = WebSocketUpgrade::from_request_parts(&mut parts, &()).await;
     let respond = async {
         let path = params::path(path)?;
-        let events = path.strip_suffix("/-/events");
-        let room = params::stream(events.unwrap_or(&path))?;
-        let listening = Visit::new(&rooms, (peer, &parts), room).listen().await?;
+        if path == "-/keys" {
+            return sale::keys(&rooms).await;
+        }
+        let (room, resource) = params::stream_and_session(&path)?;
+        let visit = Visit::new(&rooms, (peer, &parts), room);
+        if let Some(resource) = resource.filter(|resource| *resource != "events") {
+            return visit.read(resource).await;
+        }
+        let listening = visit.listen().await?;
         match upgrade {
-            _ if events.is_some() => Ok(listening.into_events()),
+            _ if resource.is_some() => Ok(listening.into_events()),
             Ok(upgrade) => Ok(listening.into_socket(upgrade)),
             Err(_) => {
                 let detail = format!(
@@ -174,9 +199,9 @@ async fn send(
 ) -> Response {
     let respond = async {
         let room = params::stream(&params::path(path)?)?;
-        let client = Visit::new(&rooms, (peer, &parts), room).authorize().await?;
+        let visitor = Visit::new(&rooms, (peer, &parts), room).authorize().await?;
         let text = rooms.context.body_text(body).await?;
-        Ok::<_, Problem>(answer(rooms.hub.handle(&client, &text, None).await))
+        Ok::<_, Problem>(answer(rooms.hub.handle_as(&visitor, &text, None).await))
     };
     (ANY_ORIGIN, respond.await).into_response()
 }
@@ -199,7 +224,7 @@ fn kind_of(reason: &str) -> (StatusCode, &'static str, &'static str) {
 impl From<Refused> for Problem {
     fn from(Refused { reason, detail }: Refused) -> Self {
         let (status, slug, title) = kind_of(&reason);
-        Self::new(status, slug, title, detail)
+        Self::new(status, slug, title, detail).with_reason(reason)
     }
 }
 

@@ -9,13 +9,42 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Effects, Lot, Note, Rooms};
+use super::sale::{Command, LotCommand};
+use super::{Effects, Extension, Note, Rooms};
 
 /// The leader's batches begin this long before an outage would extend a lot. A lot that is created
 /// later than that gets as long for their start.
 const LEAD_MS: u64 = 2_000;
 /// Added to an extension, so that the batches which end an outage share one entry.
 const MARGIN_MS: u64 = 1_000;
+
+/// A lot that opens or closes by time.
+#[derive(Clone, Copy)]
+pub(super) struct Timer {
+    pub(super) is_open: bool,
+    /// When it next does.
+    pub(super) due: u64,
+    /// Its end, if that can be extended.
+    pub(super) movable_end: Option<u64>,
+    pub(super) extend_by: u64,
+}
+
+impl Timer {
+    /// From when an outage would extend it, if it has an end that can move.
+    fn extendable_from(self) -> Option<u64> {
+        Some(self.movable_end?.saturating_sub(self.extend_by))
+    }
+}
+
+/// A batch's time as one room sees it.
+#[derive(Clone, Copy)]
+pub(super) struct Moment {
+    pub(super) time: u64,
+    /// A lot that can be extended closes only if its end is no later than this.
+    pub(super) confirmed: u64,
+    /// After an outage: what is added to the extensions.
+    pub(super) outage_margin: Option<u64>,
+}
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Clock {
@@ -63,6 +92,12 @@ pub(crate) struct Agenda {
 }
 
 impl Rooms {
+    pub(super) fn timers(&self, room: &str) -> impl Iterator<Item = (&String, Timer)> {
+        let plain = self.rooms.get(room).into_iter().flat_map(|room| &room.lots);
+        let plain = plain.filter_map(|(name, lot)| Some((name, lot.timer()?)));
+        plain.chain(self.sales.get(room).into_iter().flat_map(|room| room.sale.timers()))
+    }
+
     /// `None` if no lot opens or closes by time.
     pub(crate) fn agenda(&mut self, now: u64) -> Option<Agenda> {
         self.prepare_schedule();
@@ -77,10 +112,9 @@ impl Rooms {
                 due = due.min(time);
                 break;
             }
-            let lots = self.rooms.get(room).into_iter().flat_map(|room| room.lots.values());
-            let waits = |lot: &Lot| lot.is_open() && lot.extendable_from().is_some();
-            let moving = lots.filter(|lot| !(waits(lot) && is_held(room)));
-            due = moving.filter_map(Lot::due).fold(due, u64::min);
+            let waits = |timer: &Timer| timer.is_open && timer.movable_end.is_some();
+            let moving = self.timers(room).filter(|(_, timer)| !(waits(timer) && is_held(room)));
+            due = moving.map(|(_, timer)| timer.due).fold(due, u64::min);
         }
         Some(Agenda { from, due })
     }
@@ -99,9 +133,9 @@ impl Rooms {
     pub(crate) fn watched_ends(&self, now: u64) -> BTreeMap<(String, String), u64> {
         let mut ends = BTreeMap::new();
         for room in self.attended(now) {
-            for (name, lot) in self.rooms.get(room).into_iter().flat_map(|room| &room.lots) {
+            for (name, timer) in self.timers(room) {
                 let end =
-                    lot.movable_end().filter(|_| lot.extendable_from() <= Some(now + LEAD_MS));
+                    timer.movable_end.filter(|_| timer.extendable_from() <= Some(now + LEAD_MS));
                 ends.extend(end.map(|end| ((room.clone(), name.clone()), end)));
             }
         }
@@ -116,13 +150,12 @@ impl Rooms {
 
     /// Notes when a room next needs attention.
     pub(super) fn reschedule(&mut self, room: &str) {
-        let attention = |lot: &Lot| {
-            let watched = lot.extendable_from().filter(|_| self.extension.is_some());
+        let attention = |(_, timer): (_, Timer)| {
+            let watched = timer.extendable_from().filter(|_| self.extension.is_some());
             let watched = watched.map_or(u64::MAX, |from| from.saturating_sub(LEAD_MS));
-            lot.due().map(|due| due.min(watched))
+            timer.due.min(watched)
         };
-        let lots = self.rooms.get(room).into_iter().flat_map(|room| room.lots.values());
-        let time = lots.filter_map(attention).min();
+        let time = self.timers(room).map(attention).min();
         self.schedule.set(room, time);
         match time {
             Some(_) => self.timed.insert(room.to_owned()),
@@ -147,6 +180,14 @@ impl Rooms {
                     suspended.push((name.clone(), lot_name.clone()));
                 }
             }
+            if let Some(sale) = self.sales.get_mut(&name) {
+                for lot in sale.sale.overdue(now) {
+                    self.time = self.time.max(now);
+                    let command = Command::Lot(lot.clone(), LotCommand::Suspend);
+                    sale.keep_time((&name, &mut room.head), &command, self.time, effects);
+                    suspended.push((name.clone(), lot));
+                }
+            }
             self.reschedule(&name);
         }
         suspended
@@ -158,23 +199,37 @@ impl Rooms {
         let mut clock = self.extension.as_mut().map(|extension| &mut extension.clock);
         let (follows_outage, released) =
             clock.as_mut().map(|clock| clock.take(notes, time)).unwrap_or_default();
-        let mut is_watching = false;
         let is_due = |(from, _): &(u64, &String)| *from <= time || follows_election;
-        for (_, name) in self.schedule.iter().take_while(is_due) {
+        let attended: Vec<_> = self.schedule.iter().take_while(is_due).collect();
+        for (_, name) in attended.iter().copied() {
             let Some(room) = self.rooms.get_mut(name) else { continue };
             let is_held = clock.as_ref().is_some_and(|clock| clock.holds(name));
             let confirmed = clock.as_ref().map_or(time, |clock| clock.confirmed);
             let was_cut_off = follows_election || follows_outage || released.contains(name);
             let margin_ms = if follows_election { 0 } else { MARGIN_MS };
+            let moment = Moment {
+                time,
+                confirmed: if is_held { 0 } else { confirmed },
+                outage_margin: (was_cut_off && !is_held).then_some(margin_ms),
+            };
             for (lot_name, lot) in &mut room.lots {
-                let is_extended = was_cut_off && !is_held && lot.extend(time, margin_ms);
-                if lot.advance(time, if is_held { 0 } else { confirmed }) || is_extended {
+                let is_extended = moment.outage_margin.is_some_and(|more| lot.extend(time, more));
+                if lot.advance(time, moment.confirmed) || is_extended {
                     effects.write(name, &mut room.head, time, lot.describe(lot_name));
                 }
-                is_watching |= lot.extendable_from().is_some_and(|from| from <= time + LEAD_MS);
+            }
+            if let Some(sale) = self.sales.get_mut(name) {
+                for command in sale.sale.due_commands(moment) {
+                    sale.keep_time((name, &mut room.head), &command, time, effects);
+                }
             }
         }
-        if let Some(clock) = clock.filter(|_| !is_watching) {
+        let is_watched =
+            |timer: Timer| timer.extendable_from().is_some_and(|from| from <= time + LEAD_MS);
+        let mut timers = attended.into_iter().flat_map(|(_, name)| self.timers(name));
+        let is_watching = timers.any(|(_, timer)| is_watched(timer));
+        drop(timers);
+        if let Some(Extension { clock, .. }) = self.extension.as_mut().filter(|_| !is_watching) {
             clock.trusted_until = clock.trusted_until.max(time + LEAD_MS);
         }
     }

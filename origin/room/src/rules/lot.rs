@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::clock::Timer;
 use super::{INTEGER_MAX, Refusal};
 
 /// What the operator sets. Times are in milliseconds since 1970, amounts in minor units.
@@ -28,7 +29,7 @@ pub struct LotTerms {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "LotState")]
 #[serde(rename_all = "lowercase")]
-enum State {
+pub(crate) enum State {
     Waiting,
     Open,
     Closed,
@@ -89,14 +90,10 @@ impl Lot {
         }
     }
 
-    /// Its end, if it can still be extended.
-    pub(super) fn movable_end(&self) -> Option<u64> {
-        self.terms.closes_at.filter(|_| !self.is_closed() && self.terms.extend_by_ms > 0)
-    }
-
-    /// From when an outage would extend it, if it has an end that can move.
-    pub(super) fn extendable_from(&self) -> Option<u64> {
-        Some(self.movable_end()?.saturating_sub(self.terms.extend_by_ms))
+    pub(super) fn timer(&self) -> Option<Timer> {
+        let extend_by = self.terms.extend_by_ms;
+        let movable_end = self.terms.closes_at.filter(|_| extend_by > 0);
+        Some(Timer { is_open: self.is_open(), due: self.due()?, movable_end, extend_by })
     }
 
     /// Opens or closes the lot if that is due, and returns whether it has. One that can be extended
@@ -181,6 +178,15 @@ impl Lot {
         self.state == State::Open
     }
 
+    pub(super) fn currency(&self) -> Option<&str> {
+        self.terms.currency.as_deref()
+    }
+
+    /// The currency that its bids are in, if it has bids and a currency.
+    pub(super) fn fixed_currency(&self) -> Option<&str> {
+        self.currency().filter(|_| self.best.is_some())
+    }
+
     pub(super) fn closes_at(&self) -> Option<u64> {
         self.terms.closes_at
     }
@@ -198,7 +204,7 @@ impl Lot {
             bids: self.bids,
             price: self.best.as_ref().map_or(start, |(_, price)| *price),
             leader: self.best.as_ref().map(|(subject, _)| subject.as_str()),
-            minimum: self.minimum().min(INTEGER_MAX),
+            minimum: self.minimum().clamp(1, INTEGER_MAX),
             opens_at,
             closes_at,
             start,

@@ -10,6 +10,8 @@ mod lot;
 mod poll;
 mod receipts;
 mod receivers;
+pub(crate) mod sale;
+mod sales;
 mod schedule;
 #[cfg(test)]
 mod tests;
@@ -29,6 +31,11 @@ pub use self::poll::Poll;
 use self::receipts::Receipts;
 pub use self::receipts::{Outcome, Receipt, Refusal};
 pub(crate) use self::receivers::{Receivers, Unreported};
+pub use self::sale::SaleRefusal;
+use self::sales::Decision;
+#[doc(hidden)]
+pub use self::sales::SaleAction;
+pub(crate) use self::sales::{Request, SaleRoom};
 use self::schedule::Schedule;
 use crate::entry::{Hash, Head};
 
@@ -55,20 +62,56 @@ pub struct Operation {
     pub action: Action,
 }
 
+impl Operation {
+    /// A sale's operation as rooms without a sale, and older origins, know it.
+    pub(crate) fn as_plain(&self) -> Option<Self> {
+        let Action::Sale(action) = &self.action else { return None };
+        let (room, subject, id) = (self.room.clone(), self.subject.clone(), self.id.clone());
+        Some(Self { room, subject, id, action: action.plain()? })
+    }
+}
+
 /// What an [`Operation`] asks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 #[allow(missing_docs, reason = "the fields are those of the API")]
 pub enum Action {
-    Bid { lot: String, amount: u64, shown: Option<u64> },
-    Vote { poll: String, choice: Choice },
-    PutLot { lot: String, terms: LotTerms },
-    CloseLot { lot: String },
-    PutPoll { poll: String, question: String, choices: Vec<String> },
-    ClosePoll { poll: String },
-    Ban { subject: String, banned: bool },
-    SlowMode { interval_ms: u64 },
-    ShowProduct { product: Option<Product> },
+    Bid {
+        lot: String,
+        amount: u64,
+        shown: Option<u64>,
+    },
+    Vote {
+        poll: String,
+        choice: Choice,
+    },
+    PutLot {
+        lot: String,
+        terms: LotTerms,
+    },
+    CloseLot {
+        lot: String,
+    },
+    PutPoll {
+        poll: String,
+        question: String,
+        choices: Vec<String>,
+    },
+    ClosePoll {
+        poll: String,
+    },
+    Ban {
+        subject: String,
+        banned: bool,
+    },
+    SlowMode {
+        interval_ms: u64,
+    },
+    ShowProduct {
+        product: Option<Product>,
+    },
+    #[doc(hidden)]
+    Sale(Box<SaleAction>),
 }
 
 /// Something for sale, which pages show beside the video.
@@ -95,6 +138,7 @@ impl Action {
                 Hash::key(&["vote", poll, &index.to_string()])
             }
             Self::Vote { poll, choice: Choice::Text(text) } => Hash::key(&["vote", poll, text]),
+            Self::Sale(action) => return action.fingerprint(),
             // The node makes the operator's ids.
             _ => 0,
         };
@@ -162,9 +206,14 @@ pub struct Rooms {
     /// `None` until the first batch with notes. Snapshots have it after the fields above.
     #[serde(skip)]
     extension: Option<Extension>,
+    /// By room. Snapshots have them after the extension.
+    #[serde(skip)]
+    sales: Sales,
     #[serde(skip)]
     schedule: Schedule,
 }
+
+pub(crate) type Sales = BTreeMap<String, SaleRoom>;
 
 /// The state that batches with notes add.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -185,13 +234,18 @@ pub(crate) struct Effects {
     pub(crate) deleted: Vec<String>,
     /// Each with the end of its log before it.
     pub(crate) lines: Vec<(Head, Line)>,
-    /// The entries that closed lots.
+    /// The entries that receivers are told of.
     closings: Vec<(String, Unreported)>,
+    /// Older origins write these entries too, with a `minimum` that may be 0.
+    has_older_format: bool,
 }
 
 impl Effects {
-    fn write(&mut self, room: &str, head: &mut Head, time: u64, body: Value) -> (u64, Hash) {
-        let (before, closes_lot) = (*head, is_closing(&body));
+    fn write(&mut self, room: &str, head: &mut Head, time: u64, mut body: Value) -> (u64, Hash) {
+        if self.has_older_format && body["bids"] == 0 && body["start"] == 0 {
+            body["minimum"] = 0.into();
+        }
+        let (before, closes_lot) = (*head, event_of(&body).is_some());
         let text = head.append(room, time, body);
         if closes_lot {
             self.applied.closed.push((room.to_owned(), text.clone()));
@@ -206,9 +260,17 @@ impl Effects {
     }
 }
 
-/// Whether an entry closes a lot.
-pub(crate) fn is_closing(entry: &Value) -> bool {
-    entry["kind"] == "lot" && entry["state"] == "closed"
+pub(crate) const LOT_CLOSED: &str = "lot.closed";
+pub(crate) const LOT_REOPENED: &str = "lot.reopened";
+
+/// The webhook that reports an entry. A result is reported again when its buyer is corrected.
+pub(crate) fn event_of(entry: &Value) -> Option<&'static str> {
+    match entry["action"].as_str() {
+        _ if entry["kind"] != "lot" => None,
+        Some("reopen") => Some(LOT_REOPENED),
+        Some("edit") if entry["changes"]["buyer"].is_null() => None,
+        _ => (entry["state"] == "closed").then_some(LOT_CLOSED),
+    }
 }
 
 impl Rooms {
@@ -242,10 +304,21 @@ impl Rooms {
         self.extension.as_ref()
     }
 
+    pub(crate) fn sales(&self) -> &Sales {
+        &self.sales
+    }
+
     /// Completes a state that was decoded.
-    pub(crate) fn set_extension(&mut self, extension: Option<Extension>) {
-        self.extension = extension;
-        self.schedule = Schedule::default();
+    pub(crate) fn complete(&mut self, extension: Option<Extension>, sales: Sales) {
+        (self.extension, self.sales, self.schedule) = (extension, sales, Schedule::default());
+    }
+
+    /// The names of a room's lots that take bids.
+    pub(crate) fn open_lots(&self, room: &str) -> impl Iterator<Item = &String> {
+        let plain = self.rooms.get(room).into_iter().flat_map(|room| &room.lots);
+        let of_sale = self.sales.get(room).into_iter().flat_map(|room| room.sale.lots());
+        let plain = plain.filter_map(|(name, lot)| lot.is_open().then_some(name));
+        plain.chain(of_sale.filter_map(|(name, lot)| lot.is_open().then_some(name)))
     }
 
     pub(crate) fn receivers(&self) -> Option<&Receivers> {
@@ -266,12 +339,11 @@ impl Rooms {
     /// When the leader must next commit a batch, even an empty one.
     #[must_use]
     pub fn next_due(&self) -> Option<u64> {
-        let lots = self
-            .timed
-            .iter()
-            .filter_map(|name| self.rooms.get(name))
-            .flat_map(|room| room.lots.values());
-        lots.filter_map(Lot::due).min().map(|due| if self.leader_changed { 0 } else { due })
+        let timers = self.timed.iter().flat_map(|room| self.timers(room));
+        timers
+            .map(|(_, timer)| timer.due)
+            .min()
+            .map(|due| if self.leader_changed { 0 } else { due })
     }
 
     /// Notes an election. The next batch extends the open lots.
@@ -294,10 +366,11 @@ impl Rooms {
     pub(crate) fn apply_batch(&mut self, time: u64, batch: &Batch) -> Effects {
         self.time = self.time.max(time.min(INTEGER_MAX));
         if batch.notes.is_some() && self.extension.is_none() {
-            self.set_extension(Some(Extension::default()));
+            (self.extension, self.schedule) = (Some(Extension::default()), Schedule::default());
         }
         self.prepare_schedule();
-        let mut effects = Effects::default();
+        let mut effects =
+            Effects { has_older_format: self.extension.is_none(), ..Effects::default() };
         let notes = batch.notes.as_deref().unwrap_or_default();
         for note in notes {
             self.take_note(note, &mut effects);
@@ -331,6 +404,7 @@ impl Rooms {
 
     pub(crate) fn delete(&mut self, name: &str) {
         self.rooms.remove(name);
+        self.sales.remove(name);
         self.reschedule(name);
         let Some(extension) = &mut self.extension else { return };
         extension.forgotten.remove(name);
@@ -352,15 +426,26 @@ impl Rooms {
             Some(_) => return Receipt { time, outcome: Err(Refusal::IdReused), bid: None },
             None => {}
         }
-        let outcome = self.perform(operation, effects);
+        let (outcome, counted) = self.perform(operation, effects);
         let bid = match action {
             Action::Bid { lot, amount, .. } => Some((lot.clone(), *amount)),
+            Action::Sale(action) => {
+                action.bid().and_then(|bid| Some((bid.lot.clone(), counted.or(bid.amount)?)))
+            }
             _ => None,
         };
         self.receipts.insert(key, asked, Receipt { time, outcome, bid })
     }
 
-    fn perform(&mut self, operation: &Operation, effects: &mut Effects) -> Outcome {
+    fn perform(&mut self, operation: &Operation, effects: &mut Effects) -> Decision {
+        if let Some(decision) = self.perform_in_sale(operation, effects) {
+            return decision;
+        }
+        let plain = operation.as_plain();
+        (self.perform_plain(plain.as_ref().unwrap_or(operation), effects), None)
+    }
+
+    fn perform_plain(&mut self, operation: &Operation, effects: &mut Effects) -> Outcome {
         let name = &operation.room;
         let is_new = !self.rooms.contains_key(name);
         if is_new {
@@ -379,7 +464,13 @@ impl Rooms {
             None => room.perform(operation, self.time),
         };
         match performed {
-            Ok(body) => Ok(effects.write(name, &mut room.head, self.time, body)),
+            Ok(body) => {
+                let body = match self.sales.get(name) {
+                    Some(sale) => sale.conceal(body, room.head.seq + 1),
+                    None => body,
+                };
+                Ok(effects.write(name, &mut room.head, self.time, body))
+            }
             Err(refusal) => {
                 if is_new && self.extension.is_some() {
                     self.rooms.remove(name);
@@ -390,9 +481,18 @@ impl Rooms {
     }
 }
 
+/// What a room remembers of a lot that it has forgotten.
+fn key(lot: &str) -> u64 {
+    Hash::key(&[lot]) as u64
+}
+
 impl Extension {
+    fn has_forgotten(&self, room: &str, lot: &str) -> bool {
+        self.forgotten.get(room).is_some_and(|names| names.contains(&key(lot)))
+    }
+
     /// Like [`Room::perform`], but a lot stays closed also when the room has forgotten it, and when
-    /// its end has passed and only waits to be confirmed.
+    /// its end has passed and only waits to be confirmed. Its currency stays once it has bids.
     fn perform(
         &mut self,
         room: &mut Room,
@@ -404,14 +504,13 @@ impl Extension {
         else {
             return room.perform(operation, time);
         };
-        let key = |lot: &str| Hash::key(&[lot]) as u64;
         let forgotten = self.forgotten.get(&operation.room);
         let is_closed = match room.lots.get(lot) {
             Some(known) => {
                 let is_bid = matches!(operation.action, Action::Bid { .. });
                 is_bid && known.has_ended(time) && !self.clock.holds(&operation.room)
             }
-            None => forgotten.is_some_and(|names| names.contains(&key(lot))),
+            None => self.has_forgotten(&operation.room, lot),
         };
         if is_closed {
             return Err(Refusal::Closed);
@@ -421,7 +520,17 @@ impl Extension {
         if displaced.is_some() && forgotten.is_some_and(|names| names.len() >= FORGOTTEN_MAX) {
             return Err(Refusal::Full);
         }
-        let body = room.perform(operation, time)?;
+        let fixed = room.lots.get(lot).filter(|lot| !lot.is_closed()).and_then(Lot::fixed_currency);
+        let body = match (&operation.action, fixed) {
+            (Action::PutLot { terms, .. }, Some(fixed)) => {
+                if terms.currency.as_ref().is_some_and(|currency| currency != fixed) {
+                    return Err(SaleRefusal::CurrencyInUse.into());
+                }
+                let terms = LotTerms { currency: Some(fixed.to_owned()), ..terms.clone() };
+                room.put_lot(lot, &terms, time)?
+            }
+            _ => room.perform(operation, time)?,
+        };
         if let Some(displaced) = displaced {
             self.forgotten.entry(operation.room.clone()).or_default().insert(displaced);
         }
@@ -486,6 +595,7 @@ impl Room {
                 self.product.clone_from(product);
                 Ok(self.describe_product())
             }
+            Action::Sale(_) => Err(SaleRefusal::NoSale.into()),
         }
     }
 
@@ -514,11 +624,6 @@ impl Room {
         }
         let closed = self.lots.iter().filter(|(_, lot)| lot.is_closed());
         closed.min_by_key(|(_, lot)| lot.closes_at()).map(|(name, _)| name)
-    }
-
-    /// The names of the lots that take bids.
-    pub(crate) fn open_lots(&self) -> impl Iterator<Item = &String> {
-        self.lots.iter().filter(|(_, lot)| lot.is_open()).map(|(name, _)| name)
     }
 
     fn put_poll(&mut self, name: &str, poll: Poll) -> Result<Value, Refusal> {
@@ -562,8 +667,17 @@ impl Room {
             bans: Some(&self.bans),
             slow_mode: self.slow_mode_ms,
             product: self.product.as_ref(),
+            sale: None,
         }
     }
+}
+
+#[derive(JsonSchema)]
+#[serde(untagged)]
+#[expect(dead_code, reason = "it only describes the API")]
+enum AnyLot {
+    Plain(Box<lot::LotView<'static>>),
+    OfSale(Box<sale::SaleLotView>),
 }
 
 /// A room's state.
@@ -577,6 +691,8 @@ pub(crate) struct RoomView<'a> {
     seq: u64,
     /// Of the last entry.
     hash: String,
+    /// Those of a sale come last, in the catalogue's order.
+    #[schemars(with = "Vec<AnyLot>")]
     lots: Vec<lot::LotView<'a>>,
     polls: Vec<poll::PollView<'a>>,
     /// Banned subjects. Callers without credentials do not get them.
@@ -585,4 +701,7 @@ pub(crate) struct RoomView<'a> {
     /// The least milliseconds between a subject's chat messages.
     slow_mode: u64,
     product: Option<&'a Product>,
+    /// If it has sale terms.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) sale: Option<sale::SaleView>,
 }

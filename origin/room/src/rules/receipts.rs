@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
+use super::SaleRefusal;
 use crate::entry::Hash;
 
 /// About 7 MB. A bid that is repeated later than this is too low, so it still counts only once.
@@ -38,6 +39,8 @@ pub enum Refusal {
     Full,
     #[error("this id was used for another message: give each a new one")]
     IdReused,
+    #[error(transparent)]
+    Sale(SaleRefusal),
 }
 
 impl Refusal {
@@ -53,6 +56,7 @@ impl Refusal {
             Self::NoSuchChoice | Self::InThePast | Self::IdReused => "invalid",
             Self::NotFound => "not-found",
             Self::Full => "too-many",
+            Self::Sale(refusal) => refusal.reason(),
         }
     }
 }

@@ -6,16 +6,22 @@ use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use axum::Router;
+use axum::body::Bytes;
+use headwater_access::AccessRequest;
 use headwater_cluster::command::Role;
-use headwater_context::meeting::{Events, RelayTree};
+use headwater_context::meeting::{Clips, Events, RelayTree};
 use headwater_context::{Capability, Context};
 use headwater_http::api::Api;
 use headwater_media::StreamName;
+use http::{HeaderMap, Response};
 
 pub use self::node::Replicated;
 use self::node::{CALL_PREFIX, Surroundings};
 use crate::Replica;
 use crate::hub::Hub;
+
+/// Answers a request for the page `clerk`, `sale` or `board`.
+pub type SalePages = fn(&str, &HeaderMap) -> Option<Response<Bytes>>;
 
 /// A node's rooms.
 pub struct RoomService {
@@ -24,7 +30,9 @@ pub struct RoomService {
     /// Empty on a relay.
     replica: Arc<Replica>,
     /// The demo's room, which takes guests.
-    pub demo: OnceLock<StreamName>,
+    pub(crate) demo: OnceLock<StreamName>,
+    pub(crate) clips: Arc<dyn Clips>,
+    pub(crate) pages: SalePages,
 }
 
 impl RoomService {
@@ -32,8 +40,8 @@ impl RoomService {
     pub fn new(
         context: &Arc<Context>,
         replica: Arc<Replica>,
-        tree: Arc<dyn RelayTree>,
-        events: Arc<dyn Events>,
+        (tree, events, clips): (Arc<dyn RelayTree>, Arc<dyn Events>, Arc<dyn Clips>),
+        pages: SalePages,
     ) -> Arc<Self> {
         let own = (context.cluster.role() == Role::Origin).then(|| Arc::clone(&replica));
         let node = Surroundings {
@@ -43,7 +51,33 @@ impl RoomService {
             placement: Default::default(),
         };
         let hub = Hub::new(Arc::new(node), own);
-        Arc::new(Self { context: Arc::clone(context), hub, replica, demo: OnceLock::new() })
+        Arc::new(Self {
+            context: Arc::clone(context),
+            hub,
+            replica,
+            demo: OnceLock::new(),
+            clips,
+            pages,
+        })
+    }
+
+    /// Opens a room to guests, and returns the work of running the demo's sale in it.
+    pub fn demo_sale(&self, room: StreamName) -> impl Future<Output = ()> + use<> {
+        self.demo.get_or_init(|| room.clone());
+        crate::demo::run(Arc::clone(&self.hub), room)
+    }
+
+    pub(crate) fn is_origin(&self) -> bool {
+        self.context.cluster.role() == Role::Origin
+    }
+
+    /// On a relay: what lets an origin check a client's credentials.
+    pub(crate) fn proof(&self, request: &AccessRequest) -> Vec<u8> {
+        if self.is_origin() || request.credentials.is_empty() {
+            return Vec::new();
+        }
+        // Texts and numbers always serialize.
+        serde_json::to_vec(request).unwrap_or_default()
     }
 }
 

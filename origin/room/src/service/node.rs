@@ -11,8 +11,10 @@ use std::io;
 use std::sync::Arc;
 
 use crate::Replica;
-use crate::hub::{Limits, Node, Placement, Settings};
+use crate::hub::{Limits, Node, Placement, Settings, Vouched};
+use crate::rules::{LOT_CLOSED, LOT_REOPENED, event_of};
 use async_trait::async_trait;
+use headwater_access::{AccessRequest, Action, Protocol};
 use headwater_cluster::application::Application;
 use headwater_cluster::command::{NodeState, Role};
 use headwater_cluster::id::{NodeId, WallTime};
@@ -24,7 +26,6 @@ use parking_lot::Mutex;
 /// Precedes a call about rooms. Those of access control are JSON, which never starts like this.
 pub(crate) const CALL_PREFIX: u8 = b'R';
 
-const LOT_CLOSED: &str = "lot.closed";
 /// Digits of an entry's hash in the id of its event.
 const ID_DIGITS: usize = 24;
 
@@ -38,12 +39,12 @@ pub(super) struct Surroundings {
 }
 
 /// The event for an entry of a room's log. It depends on nothing else.
-fn lot_closed(room: &StreamName, entry: &str) -> KeptEvent {
+fn event_for(room: &StreamName, entry: &str) -> KeptEvent {
     // The rooms offer only entries that they have just written or parsed, with a hash and a time.
     let entry: Value = serde_json::from_str(entry).unwrap_or_default();
     KeptEvent {
         id: entry["hash"].as_str().unwrap_or_default().chars().take(ID_DIGITS).collect(),
-        name: LOT_CLOSED,
+        name: event_of(&entry).unwrap_or(LOT_CLOSED),
         stream: room.clone(),
         time: headwater_media::WallTime(entry["time"].as_i64().unwrap_or(0).saturating_mul(1_000)),
         detail: ("lot", entry),
@@ -75,6 +76,16 @@ fn placement_of(view: &View) -> Placement {
 
 fn milliseconds(time: headwater_media::WallTime) -> u64 {
     u64::try_from(time.micros() / 1_000).unwrap_or(0)
+}
+
+impl Surroundings {
+    /// Those of closings and of reopenings, which get both in the log's order.
+    fn receivers(&self) -> BTreeSet<String> {
+        [LOT_CLOSED, LOT_REOPENED]
+            .iter()
+            .flat_map(|event| self.events.all_receivers_of(event))
+            .collect()
+    }
 }
 
 #[async_trait]
@@ -157,7 +168,7 @@ impl Node for Surroundings {
     }
 
     fn lot_closed(&self, room: &StreamName, entry: &str) {
-        self.events.queue(&lot_closed(room, entry));
+        self.events.queue(&event_for(room, entry));
     }
 
     fn limits(&self) -> Limits {
@@ -200,17 +211,41 @@ impl Node for Surroundings {
         self.context.cluster.require_current_origins().await
     }
 
+    fn receipt_seed(&self) -> Option<Vec<u8>> {
+        self.context.cluster.origin_secret("room receipts")
+    }
+
+    async fn vouch(&self, room: &StreamName, proof: &[u8]) -> Result<Vouched, String> {
+        let is_for_room = |request: &AccessRequest| match request.action {
+            Action::Play => {
+                request.protocol == Protocol::Room && request.stream.as_ref() == Some(room)
+            }
+            action => action == Action::Admin,
+        };
+        let Some(request) = serde_json::from_slice(proof).ok().filter(is_for_room) else {
+            return Ok(Vouched::default());
+        };
+        let access = &self.context.access;
+        let grant = access.confirm(&request).await.map_err(|refusal| refusal.to_string())?;
+        let Some(grant) = grant else { return Ok(Vouched::default()) };
+        let (sale, may_bid) =
+            (access.sale_rights(&request, &grant), access.room_rights(&request, &grant).bid);
+        let paddle = sale.paddle.or(grant.subject().map(str::to_owned)).filter(|_| may_bid);
+        Ok(Vouched { paddle, is_clerk: sale.clerk })
+    }
+
     fn closing_receivers(&self) -> Option<BTreeSet<String>> {
-        Some(self.events.all_receivers_of(LOT_CLOSED))
+        Some(self.receivers())
     }
 
     async fn offer_closing(&self, receiver: &str, room: &StreamName, entry: &str) -> bool {
-        let is_wanted = self.events.receivers_of(LOT_CLOSED, room).iter().any(|id| id == receiver);
-        // A receiver that does not want this room has it already.
-        if !is_wanted && self.events.all_receivers_of(LOT_CLOSED).contains(receiver) {
+        let event = event_for(room, entry);
+        let is_wanted = self.events.receivers_of(event.name, room).iter().any(|id| id == receiver);
+        // A receiver that does not want this event or room has it already.
+        if !is_wanted && self.receivers().contains(receiver) {
             return true;
         }
-        self.events.offer(receiver, &lot_closed(room, entry)).await.is_ok()
+        self.events.offer(receiver, &event).await.is_ok()
     }
 }
 

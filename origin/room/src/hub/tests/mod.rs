@@ -4,6 +4,7 @@ mod chat;
 mod closings;
 mod logs;
 mod outages;
+mod sales;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,7 +19,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::calls::NOT_UNDERSTOOD;
-use super::{Call, Client, Hub, Limits, Node, Placement, Settings};
+use super::{Call, Client, Hub, Limits, Node, Placement, Settings, Vouched};
 use crate::rules::{Action, LotTerms};
 use crate::testing::MemoryDisk;
 use crate::{Replica, file_of};
@@ -303,6 +304,15 @@ impl Node for TestNode {
 
     async fn all_origins_are_current(&self) -> bool {
         self.world.shared.lock().older.is_empty()
+    }
+
+    fn receipt_seed(&self) -> Option<Vec<u8>> {
+        Some(vec![7; 32])
+    }
+
+    /// A proof is a paddle, or `clerk`.
+    async fn vouch(&self, _: &StreamName, proof: &[u8]) -> Result<Vouched, String> {
+        Ok(Vouched { paddle: String::from_utf8(proof.to_vec()).ok(), is_clerk: proof == b"clerk" })
     }
 
     fn closing_receivers(&self) -> Option<BTreeSet<String>> {

@@ -1,10 +1,13 @@
 //! Checks an exported log.
 
+mod audit;
+
 use std::io::BufRead;
 
 use serde_json::Value;
 
-use crate::entry::{Hash, Members, VERSION, canonical};
+pub use self::audit::{Audit, Report};
+use crate::entry::Hash;
 
 /// What is wrong with a log.
 #[derive(Debug, thiserror::Error)]
@@ -37,6 +40,14 @@ pub enum Fault {
     /// The log cannot be read.
     #[error(transparent)]
     Read(#[from] std::io::Error),
+    /// There are keys, and a receipt has no signature.
+    #[error("the receipt has no `signature`")]
+    Unsigned,
+    /// A receipt's signature is not by one of the keys, or is for another entry.
+    #[error(
+        "the receipt's signature is wrong: it was changed, or these are another cluster's keys"
+    )]
+    WrongSignature,
 }
 
 /// An intact log.
@@ -56,63 +67,9 @@ pub struct Verified {
 /// # Errors
 /// The first fault.
 pub fn verify(log: impl BufRead, receipt: Option<&Value>) -> Result<Verified, Fault> {
-    let mut verified = Verified::default();
-    for (line, bytes) in (1..).zip(log.split(b'\n')) {
-        let bytes = bytes?;
-        // Editors add a byte order mark, carriage returns and empty lines.
-        let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).trim_ascii();
-        if bytes.is_empty() {
-            continue;
-        }
-        let entry = check(bytes, &mut verified).map_err(|what| Fault::Entry { line, what })?;
-        if let Some(receipt) = receipt.filter(|it| it["hash"] == verified.hash.to_string()) {
-            // A receipt repeats an id that was sent as a number, and the entry has its text.
-            let text =
-                |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-            let differs = |member: &&str| {
-                receipt.get(member).is_some_and(|it| Some(text(it)) != entry.get(*member).map(text))
-            };
-            if let Some(member) = ["seq", "id", "lot", "amount"].into_iter().find(differs) {
-                return Err(Fault::OtherReceipt { line, member });
-            }
-            verified.receipt = Some(verified.entries);
-        }
-    }
-    match verified {
-        Verified { entries: 0, .. } => Err(Fault::Empty),
-        Verified { entries, receipt: None, .. } if receipt.is_some() => {
-            Err(Fault::NoReceipt(entries))
-        }
-        verified => Ok(verified),
-    }
-}
-
-fn check(line: &[u8], chain: &mut Verified) -> Result<Members, String> {
-    let mut entry: Members =
-        serde_json::from_slice(line).map_err(|error| format!("not a JSON object ({error})"))?;
-    let stated = entry.remove("hash").ok_or("the entry has no `hash`")?;
-    let hash = Hash::of(canonical(&entry).as_bytes());
-    let member = |name: &str| entry.get(name).unwrap_or(&Value::Null);
-    let seq = chain.entries + 1;
-    if stated != hash.to_string() {
-        return Err(format!(
-            "entry {seq} was changed: its content has the hash {hash}, not {stated}"
-        ));
-    }
-    if *member("v") != VERSION {
-        return Err(format!(
-            "the entry has version {}, and this program reads {VERSION}",
-            member("v")
-        ));
-    }
-    if *member("seq") != seq {
-        return Err(format!("entry {seq} is missing: found entry {}", member("seq")));
-    }
-    if *member("previous") != chain.hash.to_string() {
-        return Err(format!("entry {seq} does not follow the one before: either was replaced"));
-    }
-    (chain.entries, chain.hash) = (seq, hash);
-    Ok(entry)
+    let audit = Audit { receipts: receipt.into_iter().cloned().collect(), ..Audit::default() };
+    let Report { chain, receipts, .. } = audit.run(log)?;
+    Ok(Verified { receipt: receipts.first().copied(), ..chain })
 }
 
 #[cfg(test)]

@@ -1,10 +1,13 @@
 //! What a room's host does: it numbers the log's entries, chat, questions and counts into one feed.
 
+mod sale;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use self::sale::SaleProgress;
 use crate::chain;
 use crate::cursor::{Cursor, Position};
 use crate::entry::{Hash, Head};
@@ -47,6 +50,7 @@ pub(crate) struct Host {
     is_mid_line: bool,
     /// The topics whose state has changed since it was sent; `None` for all.
     outdated: Option<BTreeSet<String>>,
+    sale: SaleProgress,
     posted: HashMap<u128, (Cursor, u64)>,
     posted_at: HashMap<String, u64>,
     upvoters: HashSet<u128>,
@@ -63,6 +67,7 @@ impl Host {
             offset: None,
             is_mid_line: false,
             outdated: None,
+            sale: SaleProgress::default(),
             posted: HashMap::new(),
             posted_at: HashMap::new(),
             upvoters: HashSet::new(),
@@ -118,6 +123,7 @@ impl Host {
     /// Goes on after `head`, since the log cannot be read up to there. Listeners start over.
     pub(crate) fn skip_to(&mut self, feed: &mut Feed, head: Head) {
         (self.offset, self.is_mid_line, self.outdated) = (Some(head.bytes), false, None);
+        self.sale = SaleProgress { seq: Some(head.seq), is_introduced: false };
         if feed.newest.seq < head.seq {
             self.last.number += 1;
             feed.evicted = self.last;
@@ -150,6 +156,11 @@ impl Host {
             if std::mem::take(&mut has_skipped) && entry["seq"].as_u64() > Some(feed.newest.seq + 1)
             {
                 feed.evicted = self.last;
+            }
+            self.sale.seq.get_or_insert(entry["seq"].as_u64().unwrap_or(0).saturating_sub(1));
+            if entry.get("action").is_some() {
+                self.send_sale_entry(feed, entry, now);
+                continue;
             }
             match (entry["kind"].as_str(), topic_of(&entry)) {
                 // Nodes that followed another host may lack it. Listeners skip what they have.

@@ -1,0 +1,166 @@
+//! A sale's terms and catalogue.
+
+use std::sync::Arc;
+
+use headwater_http::api::{Call, Json, Parameter};
+use headwater_http::problem::RowError;
+use headwater_http::{Problem, errors};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::bodies::{EditBody, TermsBody};
+use super::results::link_clips;
+use super::selling::{lot_name, on_lot};
+use super::{clerk, reader};
+use crate::api::changes::{Done, accepted};
+use crate::catalogue::{
+    Catalogue, Changes, Listing, Mistake, Reading, UtcOffset, read_csv, read_json,
+};
+use crate::hub::{Clerk, Query};
+use crate::message::Refused;
+use crate::rules::sale::{Command, LotCommand, SaleLotView, SaleView};
+use crate::rules::{Refusal, SaleRefusal};
+use crate::service::RoomService;
+
+pub(super) const DRY_RUN: Parameter<bool> = Parameter::new("dry_run", "Only checks the catalogue");
+pub(super) const UPDATE: Parameter<bool> =
+    Parameter::new("update", "Also replaces waiting lots of the same names");
+pub(super) const UTC_OFFSET: Parameter<String> =
+    Parameter::new("utc_offset", "Of the times in a CSV file that name no zone, such as `+01:00`");
+const CATALOGUE_BYTES_MAX: usize = 16 << 20;
+/// Mistakes in a problem's `detail`, and in its `errors`.
+const MISTAKES_MAX: (usize, usize) = (3, 100);
+
+/// The lots, in the order in which they are sold.
+#[derive(Deserialize, JsonSchema)]
+#[serde(transparent)]
+#[expect(dead_code, reason = "it only describes the API")]
+pub(super) struct CatalogueBody(Vec<Listing>);
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Import {
+    /// Nothing was changed.
+    dry_run: bool,
+    /// As they were read.
+    lots: Vec<Listing>,
+    /// What may not have been meant.
+    warnings: Vec<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct LotList {
+    lots: Vec<SaleLotView>,
+}
+
+pub(super) async fn put_terms(
+    rooms: Arc<RoomService>,
+    call: Call<TermsBody>,
+) -> Result<Json<SaleView>, Problem> {
+    let clerk = clerk(&rooms, &call).await?;
+    accepted(&clerk.room, clerk.command(Command::Terms(call.body().await?.terms()?)).await?)?;
+    Ok(Json(clerk.query(&Query::Terms).await?))
+}
+
+pub(super) async fn terms(rooms: Arc<RoomService>, call: Call) -> Result<Json<SaleView>, Problem> {
+    reader(&rooms, &call).await?;
+    Ok(Json(rooms.hub.query(&call.stream()?, &Query::Terms, &[]).await?))
+}
+
+pub(super) async fn lots(rooms: Arc<RoomService>, call: Call) -> Result<Json<LotList>, Problem> {
+    let (room, proof) = (call.stream()?, reader(&rooms, &call).await?.map(|clerk| clerk.proof));
+    let mut lots = rooms.hub.all_lots(&room, proof.is_some(), &proof.unwrap_or_default()).await?;
+    link_clips(&rooms, &call, &mut lots).await?;
+    Ok(Json(LotList { lots }))
+}
+
+pub(super) async fn lot(rooms: Arc<RoomService>, call: Call) -> Result<Json<SaleLotView>, Problem> {
+    let (room, proof) = (call.stream()?, reader(&rooms, &call).await?.map(|clerk| clerk.proof));
+    let query = Query::Lot { name: lot_name(&call)?, as_clerk: proof.is_some() };
+    let mut lot = rooms.hub.query(&room, &query, &proof.unwrap_or_default()).await?;
+    link_clips(&rooms, &call, std::slice::from_mut(&mut lot)).await?;
+    Ok(Json(lot))
+}
+
+pub(super) async fn edit(rooms: Arc<RoomService>, call: Call<EditBody>) -> Done {
+    let clerk = clerk(&rooms, &call).await?;
+    let body: Value = call.body().await?.0;
+    let changes = Changes::read(&body).map_err(|mistake| Refused::invalid(mistake.to_string()))?;
+    on_lot(&clerk, &call, LotCommand::Edit(changes)).await
+}
+
+pub(super) async fn import(
+    rooms: Arc<RoomService>,
+    call: Call<CatalogueBody>,
+) -> Result<Json<Import>, Problem> {
+    let clerk = clerk(&rooms, &call).await?;
+    let Catalogue { rows, warnings } = read(&clerk, &call).await?;
+    let (rows, lots): (Vec<_>, Vec<_>) = rows.into_iter().unzip();
+    let (dry_run, updates) = (call.flag(&DRY_RUN), call.flag(&UPDATE));
+    // A repeat must get its first answer, so the catalogue is looked at only after a refusal.
+    let refusal =
+        if dry_run { None } else { clerk.list(&lots, updates).await?.receipt.outcome.err() };
+    if dry_run || refusal.is_some() {
+        check_against_sale(&clerk, (&rows, &lots), updates).await?;
+    }
+    match refusal {
+        Some(refusal) => Err(Refused::from(refusal).into()),
+        None => Ok(Json(Import { dry_run, lots, warnings })),
+    }
+}
+
+async fn read(clerk: &Clerk, call: &Call<CatalogueBody>) -> Result<Catalogue, Problem> {
+    let is_json = match call.media_type().as_str() {
+        "application/json" => true,
+        // Browsers on Windows give a CSV file Excel's type.
+        "text/csv" | "text/tab-separated-values" | "text/plain" | "application/vnd.ms-excel" => {
+            false
+        }
+        _ => {
+            return Err(errors::unsupported_media_type("send a text/csv or application/json body"));
+        }
+    };
+    let utc_offset = call.query(&UTC_OFFSET)?.map(|given| given.parse::<UtcOffset>()).transpose();
+    let utc_offset = utc_offset.map_err(|_| Refused::invalid("utc_offset must be like +01:00"))?;
+    let bytes = call.bytes(CATALOGUE_BYTES_MAX).await?;
+    let SaleView { currency, .. } = clerk.query(&Query::Terms).await?;
+    let read = tokio::task::spawn_blocking(move || match is_json {
+        true => read_json(&bytes),
+        false => read_csv(&bytes, &Reading { currency: &currency, utc_offset }),
+    });
+    read.await.map_err(Refused::unavailable)?.map_err(|mistakes| refusal("invalid", mistakes))
+}
+
+async fn check_against_sale(
+    clerk: &Clerk,
+    (rows, lots): (&[usize], &[Listing]),
+    updates: bool,
+) -> Result<(), Problem> {
+    let objections = clerk.objections(lots, updates).await?;
+    let (mut mistakes, mut reason) = (Vec::new(), "invalid");
+    for ((row, Listing { lot, .. }), objection) in rows.iter().zip(lots).zip(objections) {
+        let (column, detail) = match objection {
+            None => continue,
+            Some(SaleRefusal::LotEnded { .. }) => ("closes_at", "that time has passed".to_owned()),
+            Some(exists) => {
+                reason = Refusal::from(exists).reason();
+                let remedy = match updates {
+                    true => "it is open, closed or withdrawn, so take it out of the file",
+                    false => "give it another name, or replace waiting lots with ?update=1",
+                };
+                ("lot", format!("the room already has lot {lot}: {remedy}"))
+            }
+        };
+        mistakes.push(Mistake { row: Some(*row), column: Some(column.to_owned()), detail });
+    }
+    if mistakes.is_empty() { Ok(()) } else { Err(refusal(reason, mistakes)) }
+}
+
+fn refusal(reason: &str, mistakes: Vec<Mistake>) -> Problem {
+    let (in_detail, in_errors) = MISTAKES_MAX;
+    let mut texts: Vec<_> = mistakes.iter().take(in_detail).map(Mistake::to_string).collect();
+    texts.extend((mistakes.len() > in_detail).then(|| "`errors` has more".to_owned()));
+    let error = |Mistake { row, column, detail }| RowError { row, column, detail };
+    let errors = mistakes.into_iter().take(in_errors).map(error).collect();
+    Problem::from(Refused::new(reason, texts.join("; "))).with_errors(errors)
+}

@@ -1,0 +1,149 @@
+//! The operations of a sale, for its clerks.
+
+mod bodies;
+mod catalogue;
+mod results;
+mod selling;
+
+use std::sync::Arc;
+
+use headwater_access::Action;
+use headwater_http::api::{Api, Call, Operation, Parameter};
+use headwater_http::{Problem, params};
+use http::{Method, StatusCode};
+
+use super::{LOT, LOT_NAME, REFUSALS, Sight, idempotency_key, sight, visit};
+use crate::hub::Clerk;
+use crate::message::Refused;
+use crate::service::RoomService;
+
+const SALE: &str = "/api/v1/rooms/{stream}/-/sale";
+const LOTS: &str = "/api/v1/rooms/{stream}/-/lots";
+const OPEN: &str = "/api/v1/rooms/{stream}/-/lots/{lot}/open";
+const BIDS: &str = "/api/v1/rooms/{stream}/-/lots/{lot}/bids";
+const BID: &str = "/api/v1/rooms/{stream}/-/lots/{lot}/bids/{seq}";
+const ASK: &str = "/api/v1/rooms/{stream}/-/lots/{lot}/ask";
+const WARN: &str = "/api/v1/rooms/{stream}/-/lots/{lot}/warn";
+const CLOSE: &str = "/api/v1/rooms/{stream}/-/lots/{lot}/close";
+const PASS: &str = "/api/v1/rooms/{stream}/-/lots/{lot}/pass";
+const REOPEN: &str = "/api/v1/rooms/{stream}/-/lots/{lot}/reopen";
+const RESULTS: &str = "/api/v1/rooms/{stream}/-/results.csv";
+const SEQ: Parameter<String> =
+    Parameter::new("seq", "The lot's `bid`, or the `seq` of a maximum that has not bid");
+/// Names the clerk whose credentials name nobody.
+const OPERATOR: &str = "operator";
+
+pub(super) fn add(rooms: Arc<RoomService>, api: &mut Api) {
+    use catalogue::*;
+    use selling::*;
+    let mut api = api.with(rooms);
+    let summary = "Sets the terms of a sale, which makes the room one. Needs `clerk`";
+    for_clerks(api.add((Method::PUT, SALE), "putSale", summary, put_terms));
+    for_clerks(api.add((Method::GET, SALE), "getSale", "A sale's terms and current lot", terms));
+    let summary = "Adds a catalogue to a sale, all or nothing. Needs `clerk`";
+    for_clerks(api.add((Method::POST, LOTS), "importLots", summary, import))
+        .also_takes("text/csv")
+        .parameter(&DRY_RUN)
+        .parameter(&UPDATE)
+        .parameter(&UTC_OFFSET);
+    let summary = "A sale's lots in the catalogue's order; for a clerk with reserves and maximums";
+    for_clerks(api.add((Method::GET, LOTS), "listLots", summary, lots));
+    let summary = "A lot of a sale; for a clerk with its reserve and maximums";
+    of_lot(api.add((Method::GET, LOT), "getLot", summary, lot));
+    let summary = "Changes what it names of a sale's lot. Needs `clerk`";
+    of_lot(api.add((Method::PATCH, LOT), "editLot", summary, edit));
+    let summary = "Withdraws a lot from a sale. Needs `clerk`";
+    of_lot(api.add((Method::DELETE, LOT), "withdrawLot", summary, withdraw));
+
+    let summary = "Opens a sale's lot, and makes it the current one. Needs `clerk`";
+    below_lot(api.add((Method::POST, OPEN), "openLot", summary, open));
+    let summary = "Takes a floor, telephone or commission bid. Needs `clerk`";
+    below_lot(api.add((Method::POST, BIDS), "takeBid", summary, take_bid));
+    let summary = "Retracts the newest standing bid, or a maximum that has not bid. Needs `clerk`";
+    below_lot(api.add((Method::DELETE, BID), "retractBid", summary, retract)).parameter(&SEQ);
+    let summary = "Sets the next minimum, also off the table. Needs `clerk`";
+    below_lot(api.add((Method::PUT, ASK), "putAsk", summary, ask));
+    let summary = "Gives fair warning, until the next bid. Needs `clerk`";
+    below_lot(api.add((Method::POST, WARN), "warnLot", summary, warn));
+    let summary = "Closes a lot now; in a sale, the hammer. Needs `clerk`";
+    of_lot(api.add((Method::POST, CLOSE), "closeLot", summary, close)).optional_body();
+    let summary = "Closes a sale's lot unsold. Needs `clerk`";
+    below_lot(api.add((Method::POST, PASS), "passLot", summary, pass)).optional_body();
+    let summary = "Opens a closed lot of a sale again, at its last price. Needs `clerk`";
+    below_lot(api.add((Method::POST, REOPEN), "reopenLot", summary, reopen));
+    let summary = "A sale's results, for a spreadsheet. Needs `clerk`";
+    for_clerks(api.add((Method::GET, RESULTS), "getResults", summary, results::get))
+        .parameter(&results::SEPARATOR)
+        .sends(results::MEDIA_TYPE);
+}
+
+/// A console moves to another node when its own fails.
+fn for_clerks(operation: &mut Operation) -> &mut Operation {
+    operation.checks_access_itself().any_origin().fails(REFUSALS)
+}
+
+fn of_lot(operation: &mut Operation) -> &mut Operation {
+    for_clerks(operation).parameter(&LOT_NAME)
+}
+
+/// Outside a sale, such a path may be a lot's name.
+fn below_lot(operation: &mut Operation) -> &mut Operation {
+    of_lot(operation).yields_other_methods()
+}
+
+/// The caller, if it has the right `clerk` in the room or is an operator.
+pub(super) async fn clerk<B>(rooms: &RoomService, call: &Call<B>) -> Result<Clerk, Problem> {
+    let (room, key) = (call.stream()?, idempotency_key(call)?);
+    let clerk = |name: Option<&str>, proof| {
+        let (hub, name) = (Arc::clone(&rooms.hub), name.unwrap_or(OPERATOR).to_owned());
+        Clerk { hub, room: room.clone(), name, key, proof }
+    };
+    let visit = visit(rooms, call, &room);
+    // First, so that the log names a clerk also on the node's own machine.
+    if visit.may_name_a_clerk()
+        && let Ok(visitor) = visit.authorize().await
+        && visitor.is_clerk
+    {
+        return Ok(clerk(visitor.client.subject.as_deref(), visitor.proof));
+    }
+    match call.allow(Action::Admin).await {
+        Ok(grant) => {
+            let http = params::for_access(call.peer, &call.parts);
+            let (access, protocol) = (&rooms.context.access, headwater_access::Protocol::Api);
+            Ok(clerk(
+                grant.subject(),
+                rooms.proof(&http.question(access, Action::Admin, None, protocol)),
+            ))
+        }
+        Err(refusal) if refusal.status() == StatusCode::FORBIDDEN && visit.may_name_a_clerk() => {
+            Err(lacks_right("`admin`"))
+        }
+        Err(refusal) => Err(refusal),
+    }
+}
+
+fn lacks_right(other_rights: &str) -> Problem {
+    let detail = format!(
+        "this needs a token with \"clerk\" in its room claim and this stream in its play claim, or \
+         with {other_rights}"
+    );
+    Refused::new("not-allowed", detail).into()
+}
+
+/// The caller as a clerk, or `None` if it may read the sale without its secrets.
+async fn reader(rooms: &RoomService, call: &Call) -> Result<Option<Clerk>, Problem> {
+    let visit = visit(rooms, call, &call.stream()?);
+    // A relay gets no secrets for a client that only its own machine vouches for.
+    let is_vouched_for = rooms.is_origin() || visit.has_credentials();
+    if is_vouched_for && let Ok(clerk) = clerk(rooms, call).await {
+        return Ok(Some(clerk));
+    }
+    let sight = sight(call).await.map_err(|refusal| match refusal.status() {
+        StatusCode::FORBIDDEN if visit.has_credentials() => lacks_right("`api` or `admin`"),
+        _ => refusal,
+    });
+    if sight? == Sight::Stranger {
+        visit.authorize().await?;
+    }
+    Ok(None)
+}

@@ -1,0 +1,98 @@
+//! A sale's results, with the links to their clips.
+
+use std::sync::Arc;
+
+use axum::response::{IntoResponse as _, Response};
+use headwater_http::Problem;
+use headwater_http::api::{Call, Parameter};
+use headwater_media::WallTime;
+use http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE, HOST};
+use http::uri::Authority;
+
+use super::clerk;
+use crate::catalogue::{Dialect, ResultRow, write_results};
+use crate::hub::Query;
+use crate::message::Refused;
+use crate::rules::sale::{FLOOR, LotOutcome, SaleLotView, SaleView, Source};
+use crate::service::RoomService;
+
+pub(super) const SEPARATOR: Parameter<String> = Parameter::new(
+    "separator",
+    "`semicolon` for spreadsheets that write decimal commas. By default `comma`",
+);
+pub(super) const MEDIA_TYPE: &str = "text/csv; charset=utf-8";
+
+pub(super) async fn get(rooms: Arc<RoomService>, call: Call) -> Result<Response, Problem> {
+    let clerk = clerk(&rooms, &call).await?;
+    let dialect = match call.query(&SEPARATOR)?.as_deref() {
+        None | Some("comma" | ",") => Dialect::Comma,
+        Some("semicolon" | ";") => Dialect::Semicolon,
+        Some(_) => return Err(Refused::invalid("separator must be comma or semicolon").into()),
+    };
+    let SaleView { currency, .. } = clerk.query(&Query::Terms).await?;
+    let mut lots = rooms.hub.all_lots(&clerk.room, true, &clerk.proof).await?;
+    link_clips(&rooms, &call, &mut lots).await?;
+    let rows: Vec<_> = lots.into_iter().map(row_of).collect();
+    let file = write_results(&rows, &currency, dialect).map_err(Refused::unavailable)?;
+    let headers = [
+        (CONTENT_TYPE, MEDIA_TYPE),
+        (CONTENT_DISPOSITION, "attachment; filename=\"results.csv\""),
+        (CACHE_CONTROL, "no-store"),
+    ];
+    Ok((headers, file).into_response())
+}
+
+fn row_of(lot: SaleLotView) -> ResultRow {
+    let is_sold = lot.outcome == Some(LotOutcome::Sold);
+    let (name, premium, clip) =
+        lot.book.map(|book| (book.name, book.premium, book.clip)).unwrap_or_default();
+    ResultRow {
+        lot: lot.lot,
+        title: lot.title,
+        outcome: lot.outcome.map_or("", LotOutcome::name),
+        subject: lot.leader.filter(|leader| is_sold && leader != FLOOR).unwrap_or_default(),
+        name: name.filter(|_| is_sold).unwrap_or_default(),
+        source: lot.source.filter(|_| is_sold).map_or("", Source::name),
+        hammer: is_sold.then_some(lot.price),
+        premium,
+        closed_at: lot.outcome.and(lot.closes_at),
+        clip: clip.unwrap_or_default(),
+    }
+}
+
+/// Gives a clerk's closed lots their clips.
+pub(super) async fn link_clips(
+    rooms: &RoomService,
+    call: &Call,
+    lots: &mut [SaleLotView],
+) -> Result<(), Problem> {
+    let time = |milliseconds: u64| WallTime((milliseconds as i64).saturating_mul(1_000));
+    let (spans, clips): (Vec<_>, Vec<_>) = lots
+        .iter_mut()
+        .filter_map(|lot| {
+            let book =
+                lot.book.as_mut().filter(|book| book.was_offered && lot.outcome.is_some())?;
+            Some(((time(lot.opens_at?), time(lot.closes_at?)), &mut book.clip))
+        })
+        .unzip();
+    let (paths, base) = (rooms.clips.paths(&call.stream()?, &spans).await, base_url(rooms, call));
+    for (clip, path) in clips.into_iter().zip(paths) {
+        *clip = path.map(|path| format!("{base}{path}"));
+    }
+    Ok(())
+}
+
+/// The node's address as the caller has used it, since a spreadsheet needs whole links.
+fn base_url(rooms: &RoomService, call: &Call) -> String {
+    let header = |name: &str| call.parts.headers.get(name)?.to_str().ok();
+    let host = call.parts.uri.authority().cloned();
+    let Some(host) = host.or_else(|| header(HOST.as_str())?.parse::<Authority>().ok()) else {
+        return String::new();
+    };
+    let config = rooms.context.config();
+    let is_tls_port = config.has_https()
+        && host.port_u16().is_none_or(|port| port == config.http_tls.listen.port());
+    let stated = header("x-forwarded-proto").or(call.parts.uri.scheme_str());
+    let is_secure = stated.map_or(is_tls_port, |scheme| scheme.starts_with("https"));
+    format!("{}://{host}", if is_secure { "https" } else { "http" })
+}

@@ -1,0 +1,94 @@
+//! What a clerk does while a lot is sold.
+
+use std::sync::Arc;
+
+use headwater_access::Action;
+use headwater_http::api::Call;
+use headwater_http::{Problem, errors};
+use serde_json::Value;
+
+use super::bodies::{AskBody, BidBody, CloseBody, PassBody};
+use super::clerk;
+use crate::api::bodies::LotBody;
+use crate::api::changes::{Done, accepted, put_lot_named};
+use crate::hub::{Clerk, Query};
+use crate::message::{NAME_MAX, Refused, integer, text};
+use crate::rules::sale::{Command, LotCommand};
+use crate::service::RoomService;
+
+const BODY_BYTES_MAX: usize = 64 << 10;
+
+pub(super) fn lot_name<B>(call: &Call<B>) -> Result<String, Problem> {
+    Ok(text(&call.name("lot")?.into(), "lot", NAME_MAX)?)
+}
+
+pub(super) async fn on_lot<B>(clerk: &Clerk, call: &Call<B>, command: LotCommand) -> Done {
+    accepted(&clerk.room, clerk.on_lot(lot_name(call)?, command).await?)
+}
+
+pub(super) async fn open(rooms: Arc<RoomService>, call: Call) -> Done {
+    on_lot(&clerk(&rooms, &call).await?, &call, LotCommand::Open).await
+}
+
+pub(super) async fn warn(rooms: Arc<RoomService>, call: Call) -> Done {
+    on_lot(&clerk(&rooms, &call).await?, &call, LotCommand::Warn).await
+}
+
+pub(super) async fn reopen(rooms: Arc<RoomService>, call: Call) -> Done {
+    on_lot(&clerk(&rooms, &call).await?, &call, LotCommand::Reopen).await
+}
+
+pub(super) async fn withdraw(rooms: Arc<RoomService>, call: Call) -> Done {
+    on_lot(&clerk(&rooms, &call).await?, &call, LotCommand::Withdraw).await
+}
+
+pub(super) async fn take_bid(rooms: Arc<RoomService>, call: Call<BidBody>) -> Done {
+    let mut clerk = clerk(&rooms, &call).await?;
+    let bid = call.body().await?.bid(lot_name(&call)?, clerk.key.as_deref())?;
+    clerk.key = Some(bid.id.clone());
+    accepted(&clerk.room, clerk.command(Command::Bid(bid)).await?)
+}
+
+pub(super) async fn retract(rooms: Arc<RoomService>, call: Call) -> Done {
+    let clerk = clerk(&rooms, &call).await?;
+    let seq = call.name("seq")?.parse();
+    let seq = seq.map_err(|_| Refused::invalid("name the bid by its `seq`, a whole number"))?;
+    on_lot(&clerk, &call, LotCommand::Retract(seq)).await
+}
+
+pub(super) async fn ask(rooms: Arc<RoomService>, call: Call<AskBody>) -> Done {
+    let clerk = clerk(&rooms, &call).await?;
+    let body = call.bytes(BODY_BYTES_MAX).await?;
+    if let Ok(terms) = serde_json::from_slice::<LotBody>(&body)
+        && !has_sale(&clerk).await?
+    {
+        call.allow(Action::Admin).await?;
+        return put_lot_named(&rooms, &call, &format!("{}/ask", call.name("lot")?), terms).await;
+    }
+    let body: AskBody = serde_json::from_slice(&body)
+        .map_err(|error| errors::invalid(format!("invalid JSON body: {error}")))?;
+    on_lot(&clerk, &call, LotCommand::Ask(integer(&body.amount, "amount")?)).await
+}
+
+pub(super) async fn close(rooms: Arc<RoomService>, call: Call<CloseBody>) -> Done {
+    let clerk = clerk(&rooms, &call).await?;
+    let body = match call.optional_body().await {
+        // Outside a sale any body is ignored.
+        Err(_) if !has_sale(&clerk).await? => None,
+        body => body?,
+    };
+    on_lot(&clerk, &call, body.unwrap_or_default().command()?).await
+}
+
+pub(super) async fn pass(rooms: Arc<RoomService>, call: Call<PassBody>) -> Done {
+    let clerk = clerk(&rooms, &call).await?;
+    let seen = call.optional_body().await?.unwrap_or_default().seq;
+    on_lot(&clerk, &call, LotCommand::Pass { seen }).await
+}
+
+async fn has_sale(clerk: &Clerk) -> Result<bool, Refused> {
+    match clerk.query::<Value>(&Query::Terms).await {
+        Err(refused) if refused.reason == "not-found" => Ok(false),
+        terms => terms.map(|_| true),
+    }
+}

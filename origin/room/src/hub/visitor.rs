@@ -1,0 +1,38 @@
+//! A client with what a sale must know of it.
+
+use super::Client;
+use crate::rules::sale::Identity;
+
+/// Precedes the name that a client without credentials has chosen.
+pub(crate) const GUEST_PREFIX: &str = "guest:";
+
+#[derive(Clone)]
+pub(crate) struct Visitor {
+    /// Its subject is the paddle, if it has one.
+    pub(crate) client: Client,
+    pub(crate) identity: Identity,
+    pub(crate) is_clerk: bool,
+    /// On a relay: its credentials, without which no origin tells the relay a secret.
+    pub(crate) proof: Vec<u8>,
+}
+
+impl From<Client> for Visitor {
+    fn from(client: Client) -> Self {
+        Self { client, identity: Identity::default(), is_clerk: false, proof: Vec::new() }
+    }
+}
+
+impl Visitor {
+    /// The paddle whose standings it gets.
+    pub(super) fn paddle(&self) -> Option<&str> {
+        self.client.subject.as_deref().filter(|_| self.client.rights.bid)
+    }
+}
+
+/// Whom an origin takes a relay's client for.
+#[derive(Clone, Debug, Default)]
+#[doc(hidden)]
+pub struct Vouched {
+    pub(crate) paddle: Option<String>,
+    pub(crate) is_clerk: bool,
+}

@@ -1,0 +1,172 @@
+//! Which bids and maximums a sale takes, and which it takes back.
+
+use super::bidding::{Cause, StandingBid};
+use super::{Accepted, Bid, FLOOR, Identity, Journal, Sale, SaleLot, SaleRefusal, Source};
+use crate::rules::Refusal;
+
+/// Pairs of a bidder and a lot in one sale. Beyond it the sale takes no bid that would add one.
+const PARTIES_MAX: usize = 1_000_000;
+
+impl Sale {
+    pub(super) fn take_bid(
+        &mut self,
+        bid: &Bid,
+        journal: &mut Journal,
+    ) -> Result<Accepted, Refusal> {
+        let amount = self.admit(bid, journal.time)?;
+        let known = self.identity_of(&bid.paddle);
+        let is_news = |identity: &&Identity| **identity != known.cloned().unwrap_or_default();
+        if let Some(identity) = bid.identity.as_ref().filter(is_news) {
+            self.register(&bid.paddle, identity, journal);
+        }
+        let Some(lot) = self.lots.get_mut(&bid.lot) else { return Err(Refusal::NotOpen) };
+        let (seq, cause) = if bid.source == Source::Max {
+            let seq = journal.maximum(bid, amount);
+            lot.bidding.leave_maximum(&bid.paddle, seq, amount);
+            lot.book_revision = seq;
+            (seq, Cause::Maximum(seq))
+        } else {
+            lot.note_bid(&self.terms, journal.time);
+            let seq = journal.bid(bid, amount, lot.listing.closes_at);
+            let paddle = bid.paddle.clone();
+            (seq, Cause::Bid(StandingBid { seq, paddle, amount, source: bid.source }))
+        };
+        self.involve(&bid.lot, &bid.paddle, seq);
+        self.play(&bid.lot, cause, journal);
+        Ok(Accepted { seq, amount: Some(amount) })
+    }
+
+    /// The amount with which a bid or a maximum counts.
+    fn admit(&self, bid: &Bid, time: u64) -> Result<u64, Refusal> {
+        let unknown = if bid.identity.is_some() { Refusal::NotOpen } else { Refusal::NotFound };
+        let lot = self.lots.get(&bid.lot).ok_or(unknown)?;
+        if bid.paddle == FLOOR && bid.source != Source::Floor {
+            return Err(SaleRefusal::ReservedPaddle.into());
+        }
+        if bid.currency.as_ref().is_some_and(|currency| *currency != self.terms.currency) {
+            return Err(SaleRefusal::OtherCurrency.into());
+        }
+        if lot.has_ended(time) {
+            return Err(SaleRefusal::LotClosed.into());
+        }
+        let amount = match bid.source {
+            Source::Max => self.amount_of_maximum(lot, bid)?,
+            _ => self.amount_of_bid(lot, bid)?,
+        };
+        if self.parties >= PARTIES_MAX && !lot.parties.contains_key(&bid.paddle) {
+            return Err(Refusal::Full);
+        }
+        let limit = bid.identity.as_ref().or(self.identity_of(&bid.paddle));
+        let limit = limit.and_then(|identity| identity.limit);
+        if limit.is_some_and(|limit| self.commitment_with(bid, amount) > limit) {
+            return Err(SaleRefusal::OverLimit.into());
+        }
+        Ok(amount)
+    }
+
+    fn amount_of_bid(&self, lot: &SaleLot, bid: &Bid) -> Result<u64, Refusal> {
+        lot.require_open()?;
+        let leads = lot.leader() == Some(&bid.paddle);
+        if bid.source == Source::Online && leads && lot.is_reserve_met() {
+            return Err(SaleRefusal::AlreadyLeading.into());
+        }
+        let (table, minimum) =
+            (&self.terms.increments, lot.bidding.minimum(lot.prices(&self.terms)));
+        let amount = bid.amount.unwrap_or(minimum);
+        // At the highest amount of all, the minimum is the price.
+        if amount < minimum || lot.bidding.leading().is_some_and(|bid| bid.amount >= amount) {
+            return Err(Refusal::TooLow { minimum });
+        }
+        let below = table.round_down(amount).max(minimum);
+        if amount != below {
+            return Err(SaleRefusal::OffStep { below, above: table.next_above(amount) }.into());
+        }
+        Ok(amount)
+    }
+
+    fn amount_of_maximum(&self, lot: &SaleLot, bid: &Bid) -> Result<u64, Refusal> {
+        lot.require_unclosed()?;
+        let (table, next) = (&self.terms.increments, lot.bidding.minimum(lot.prices(&self.terms)));
+        let own =
+            lot.bidding.maximum_of(&bid.paddle).filter(|own| lot.is_open() && own.amount >= next);
+        let minimum = own.map_or(next, |own| table.next_above(own.amount));
+        match bid.amount.unwrap_or(next) {
+            // The minimum can be bid also if it is off the table.
+            amount if amount >= minimum => Ok(table.round_down(amount).max(minimum)),
+            _ => Err(Refusal::TooLow { minimum }),
+        }
+    }
+
+    pub(super) fn identity_of(&self, paddle: &str) -> Option<&Identity> {
+        self.bidders.get(paddle).map(|bidder| &bidder.identity)
+    }
+
+    /// The most that the bidder has to pay in this sale, with `amount` on the bid's lot.
+    fn commitment_with(&self, bid: &Bid, amount: u64) -> u64 {
+        let names = self.bidders.get(&bid.paddle).into_iter().flat_map(|bidder| &bidder.lots);
+        let others = names.filter(|name| **name != bid.lot).filter_map(|name| self.lots.get(name));
+        // Only on a waiting lot does a new amount replace the bidder's maximum.
+        let open = self.lots.get(&bid.lot).filter(|lot| lot.is_open());
+        let here = open.map_or(0, |lot| lot.commitment_of(&bid.paddle)).max(amount);
+        others.map(|lot| lot.commitment_of(&bid.paddle)).fold(here, u64::saturating_add)
+    }
+
+    pub(super) fn register(
+        &mut self,
+        paddle: &str,
+        identity: &Identity,
+        journal: &mut Journal,
+    ) -> u64 {
+        self.bidders.entry(paddle.to_owned()).or_default().identity = identity.clone();
+        journal.bidder(paddle, identity)
+    }
+
+    /// Notes that entry `seq` has changed a paddle's standing on a lot.
+    pub(super) fn involve(&mut self, name: &str, paddle: &str, seq: u64) {
+        let Some(lot) = self.lots.get_mut(name).filter(|_| paddle != FLOOR) else { return };
+        if let Some(changed) = lot.parties.get_mut(paddle) {
+            *changed = seq;
+            return;
+        }
+        lot.parties.insert(paddle.to_owned(), seq);
+        self.bidders.entry(paddle.to_owned()).or_default().lots.insert(name.to_owned());
+        self.parties += 1;
+    }
+
+    /// Has the house bid for the maximums, if the lot is open.
+    pub(super) fn play(&mut self, name: &str, cause: Cause, journal: &mut Journal) {
+        let Some(lot) = self.lots.get_mut(name).filter(|lot| lot.is_open()) else { return };
+        let before = lot.bidding.leading().cloned();
+        let answers = lot.bidding.play(cause, lot.prices(&self.terms), journal.seq);
+        if lot.bidding.leading() == before.as_ref() {
+            return;
+        }
+        lot.note_bid(&self.terms, journal.time);
+        answers.iter().for_each(|bid| journal.answer(&lot.listing, bid));
+        lot.revision = journal.seq;
+        before.iter().chain(&answers).for_each(|bid| self.involve(name, &bid.paddle, journal.seq));
+    }
+
+    pub(super) fn retract(
+        &mut self,
+        name: &str,
+        seq: u64,
+        journal: &mut Journal,
+    ) -> Result<u64, Refusal> {
+        let lot = self.lots.get_mut(name).ok_or(Refusal::NotFound)?;
+        lot.require_unclosed()?;
+        let (own, paddles) = if let Some((bids, maximum)) = lot.bidding.retract_round(seq) {
+            let own = journal.retraction(name, &bids);
+            (lot.warning, lot.revision) = (false, own);
+            let bidders = bids.into_iter().chain(lot.bidding.leading().cloned());
+            (own, bidders.map(|bid| bid.paddle).chain(maximum).collect())
+        } else {
+            let paddle = lot.bidding.retract_maximum(seq).ok_or(SaleRefusal::NotRetractable)?;
+            (journal.retraction_of_maximum(name, seq), vec![paddle])
+        };
+        lot.book_revision = own;
+        paddles.iter().for_each(|paddle| self.involve(name, paddle, own));
+        self.play(name, Cause::Clerk, journal);
+        Ok(own)
+    }
+}

@@ -1,0 +1,79 @@
+//! Why a sale refuses something. No refusal depends on another bidder's secret.
+
+use serde::{Deserialize, Serialize};
+
+use crate::rules::Refusal;
+
+/// Why an operation changed nothing in a sale.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[non_exhaustive]
+#[allow(missing_docs, reason = "the messages say it")]
+pub enum SaleRefusal {
+    #[error("the amount is not on the table of increments: bid {below} or {above}")]
+    OffStep { below: u64, above: u64 },
+    #[error("this bidder is already leading")]
+    AlreadyLeading,
+    #[error("won lots, leading bids and maximums would add up to more than the bidder's limit")]
+    OverLimit,
+    #[error("the lot is sold in another currency")]
+    OtherCurrency,
+    #[error("the currency cannot change once there are bids")]
+    CurrencyInUse,
+    #[error("the room has no sale terms: set them with PUT sale")]
+    NoSale,
+    #[error("the room has sale terms: add lots with POST lots, and change them with PATCH")]
+    HasSale,
+    #[error("the room already has a lot of this name")]
+    LotExists { index: u32 },
+    #[error("the lot's closes_at has passed")]
+    LotEnded { index: u32 },
+    #[error("a sale has 5,000 lots at most: use another stream's room for the rest")]
+    TooManyLots,
+    #[error("a part of the catalogue was lost on its way: send it again")]
+    UploadLost,
+    #[error("`seq` does not name the leading bid: look at the lot again")]
+    UnseenBid,
+    #[error("only the newest standing bid, or a maximum that has not bid, can be retracted")]
+    NotRetractable,
+    #[error("the lot is closed; a clerk can reopen it")]
+    LotClosed,
+    #[error("the lot is not closed")]
+    NotClosed,
+    #[error("only a sold lot has a `buyer`")]
+    NotSold,
+    #[error("`subject` names a buyer on the floor, and the leading bid is not from there")]
+    NotFromFloor,
+    #[error(
+        "`start` stays once a lot has bids, `opens_at` once it is open, and `closes_at` once it is closed"
+    )]
+    Fixed,
+    #[error("estimate_low must not be above estimate_high")]
+    Estimates,
+    #[error("the paddle \"floor\" stands for unnamed bidders in the saleroom: use another")]
+    ReservedPaddle,
+    #[error("the lot's time has not come")]
+    NotDue,
+}
+
+impl SaleRefusal {
+    pub(crate) fn reason(self) -> &'static str {
+        match self {
+            Self::OffStep { .. } => "off-step",
+            Self::AlreadyLeading => "already-leading",
+            Self::OverLimit => "over-limit",
+            Self::OtherCurrency | Self::LotEnded { .. } | Self::Estimates => "invalid",
+            Self::ReservedPaddle => "not-allowed",
+            Self::NoSale => "not-found",
+            Self::UnseenBid => "unseen-bid",
+            Self::LotClosed => "closed",
+            Self::LotExists { .. } => "exists",
+            _ => "conflict",
+        }
+    }
+}
+
+impl From<SaleRefusal> for Refusal {
+    fn from(refusal: SaleRefusal) -> Self {
+        Self::Sale(refusal)
+    }
+}

@@ -1,0 +1,406 @@
+//! Properties of any sale: the rules against the model, and against themselves.
+
+mod steps;
+
+use std::cell::RefCell;
+use std::path::PathBuf;
+
+use proptest::prelude::*;
+use proptest::test_runner::{Config, RngSeed, TestCaseResult, TestRunner};
+use proptest::{collection, option};
+use serde_json::{Value, json};
+
+use self::steps::{Act, Amount, PADDLES, Sender, Step, catalogue, steps};
+use super::super::{Command, LotCommand, Source, Terms};
+use super::model::{self, Coverage, Model, Phase};
+use super::{BEGIN, ROOM, Saleroom, listing, terms};
+use crate::catalogue::Listing;
+use crate::replica::{Export, Replica};
+use crate::rules::{Note, Rooms};
+use crate::verify::Audit;
+
+/// Tries the same cases in every run. `SALE_CASES` multiplies them, and `SALE_SEED` varies them.
+fn check<S: Strategy>(cases: u32, strategy: S, property: impl Fn(S::Value) -> TestCaseResult) {
+    let setting = |name| std::env::var(name).ok().map(|text| text.parse::<u32>().unwrap());
+    let config = Config {
+        cases: cases * setting("SALE_CASES").unwrap_or(1),
+        rng_seed: RngSeed::Fixed(setting("SALE_SEED").unwrap_or(48).into()),
+        failure_persistence: None,
+        max_shrink_iters: 1_000,
+        ..Config::default()
+    };
+    if let Err(failure) = TestRunner::new(config).run(&strategy, property) {
+        // The minimal case is printed with a line for each value.
+        let report = failure.to_string();
+        let words: Vec<_> = report.split_whitespace().collect();
+        panic!("{}", words.join(" "));
+    }
+}
+
+fn assert_reached(coverage: RefCell<Coverage>, expected: &[&str]) {
+    let coverage = coverage.into_inner();
+    let missing: Vec<_> = expected.iter().filter(|name| !coverage.contains(**name)).collect();
+    assert!(missing.is_empty(), "no case reaches {missing:?}");
+}
+
+/// What the model expects of the clerk's view.
+fn expected_view(lot: &model::Lot, terms: &Terms) -> Value {
+    let (state, outcome) = match lot.phase {
+        Phase::Waiting => ("waiting", None),
+        Phase::Open => ("open", None),
+        Phase::Sold => ("closed", Some("sold")),
+        Phase::Unsold => ("closed", Some("unsold")),
+        Phase::Withdrawn => ("closed", Some("withdrawn")),
+    };
+    let maximums = lot.maximums().into_iter().map(|maximum| {
+        json!({
+            "seq": maximum.seq, "subject": maximum.paddle, "name": null,
+            "amount": maximum.amount, "has_bid": lot.has_bid(&maximum),
+        })
+    });
+    json!({
+        "state": state, "outcome": outcome, "price": lot.price(terms), "leader": lot.leader(),
+        "minimum": lot.minimum(terms), "reserve": lot.reserve, "reserve_met": lot.is_reserve_met(),
+        "warning": lot.warning, "bid": lot.bids.last().map(|bid| bid.seq), "bids": lot.bids.len(),
+        "maximums": maximums.collect::<Value>(),
+    })
+}
+
+fn compare(room: &Saleroom, model: &Model, name: &str) -> TestCaseResult {
+    let Some(lot) = model.lots.get(name) else { return Ok(()) };
+    let (found, expected) = (room.lot(name), expected_view(lot, &model.terms));
+    for (member, value) in expected.as_object().unwrap() {
+        prop_assert!(found[member] == *value, "{member}: expected {expected}, found {found}");
+    }
+    for (shown, bid) in found["history"].as_array().unwrap().iter().zip(lot.bids.iter().rev()) {
+        let is_same = shown["amount"] == bid.amount && shown["source"] == bid.source.name();
+        prop_assert!(is_same && shown["subject"] == bid.paddle, "expected {bid:?} in {found}");
+    }
+    for paddle in PADDLES {
+        let standing = room.sale().lot(name).unwrap().standing_of(paddle);
+        let maximum = lot.maximum_of(paddle).map(|maximum| maximum.amount);
+        prop_assert_eq!((standing.leading, standing.max), (lot.leader() == Some(paddle), maximum));
+    }
+    Ok(())
+}
+
+/// Takes the steps in a room and in the model. Returns the situations that they have reached.
+fn follow_model(lots: Vec<Listing>, steps: &[Step]) -> Result<Coverage, TestCaseError> {
+    let mut model = Model::new(terms(), &lots);
+    let mut room = Saleroom::new(terms(), lots);
+    for step in steps {
+        let command = step.command(&room);
+        let outcome = room.run(command.clone());
+        let expected = model.apply(&command, outcome.unwrap_or(0));
+        match (outcome, &expected) {
+            (Ok(_), Ok(())) => compare(&room, &model, step.0)?,
+            (Err(reason), Err(reasons)) if reasons.contains(&reason) => {
+                model.coverage.insert(reason);
+            }
+            _ => prop_assert!(false, "{command:?}: expected {expected:?}, found {outcome:?}"),
+        }
+        prop_assert_eq!(&room.sale().current, &model.current);
+    }
+    model.lots.keys().try_for_each(|name| compare(&room, &model, name))?;
+    Ok(model.coverage)
+}
+
+/// For cases that are too rare for every run to find them.
+fn assert_follows_model<const N: usize>(acts: [Act; N]) {
+    follow_model(vec![listing("1")], &acts.map(|act| Step("1", act))).unwrap();
+}
+
+#[test]
+fn a_corrected_catalogue_does_not_bring_a_withdrawn_lot_back() {
+    let corrected = Act::List { start: Some(100), reserve: None, updates: true };
+    assert_follows_model([Act::Plain(LotCommand::Withdraw.into()), corrected]);
+}
+
+#[test]
+fn a_commission_bid_without_an_amount_does_not_raise_a_maximum() {
+    assert_follows_model([
+        Act::Plain(LotCommand::Open.into()),
+        Act::Bid("ann", Source::Max, Some(Amount::Exactly(300)), Sender::Clerk),
+        Act::Bid("ann", Source::Max, None, Sender::Clerk),
+    ]);
+}
+
+#[test]
+fn a_limit_covers_the_maximum_on_the_lot_of_a_lower_bid() {
+    assert_follows_model([
+        Act::Plain(LotCommand::Open.into()),
+        Act::Bid("ann", Source::Max, Some(Amount::Exactly(300)), Sender::Clerk),
+        Act::Register("ann", Some(150)),
+        Act::Bid("ann", Source::Phone, None, Sender::Clerk),
+    ]);
+}
+
+#[test]
+fn any_commands_do_what_the_model_does() {
+    let coverage = RefCell::new(Coverage::new());
+    check(150, (catalogue(), steps()), |(lots, steps)| {
+        coverage.borrow_mut().extend(follow_model(lots, &steps)?);
+        Ok(())
+    });
+    let situations = [
+        "a tie",
+        "equal maximums",
+        "the house bids the reserve",
+        "the house bids the ask",
+        "the house bids off the table",
+        "the house ends a warning",
+        "a maximum is lowered",
+        "a leader bids below the reserve",
+        "a bid is retracted",
+        "a maximum's round is retracted",
+        "a clerk's round is retracted",
+        "a maximum that has not bid is retracted",
+        "sold",
+        "unsold under the hammer",
+        "reopened",
+    ];
+    let of_bids =
+        ["too-low", "off-step", "already-leading", "over-limit", "invalid", "not-allowed"];
+    let others = ["not-open", "closed", "not-found", "unseen-bid", "exists", "conflict"];
+    assert_reached(coverage, &[&situations[..], &of_bids, &others].concat());
+}
+
+#[test]
+fn the_order_of_maximums_left_before_a_lot_opens_decides_only_ties() {
+    let left = collection::vec(1..640_u64, 1..=PADDLES.len()).prop_flat_map(|amounts| {
+        let left: Vec<_> = PADDLES.into_iter().zip(amounts).collect();
+        (Just(left.clone()), Just(left).prop_shuffle())
+    });
+    check(120, (steps::start(), steps::reserve(), left), |(start, reserve, (one, other))| {
+        let (terms, least) = (terms(), start.unwrap_or(10));
+        let mut results = Vec::new();
+        for order in [one, other] {
+            let lot = Listing { start, reserve, ..listing("1") };
+            let mut room = Saleroom::new(terms.clone(), vec![lot]);
+            let mut counting = Vec::new();
+            for (paddle, amount) in order {
+                let is_accepted = room.bid("1", paddle, Source::Max, amount).is_ok();
+                prop_assert_eq!(is_accepted, amount >= least);
+                counting
+                    .extend(is_accepted.then(|| (model::rounded(&terms, amount, least), paddle)));
+            }
+            room.on_lot("1", LotCommand::Open).unwrap();
+            // The sort is stable, so the earlier of equal amounts stays first.
+            counting.sort_by_key(|(amount, _)| u64::MAX - amount);
+            let highest = counting.first().map_or(least, |(amount, _)| *amount);
+            let beating = counting.get(1).map(|(second, _)| model::step_above(&terms, *second));
+            let covered = reserve.filter(|reserve| *reserve <= highest);
+            let price = beating.max(covered).unwrap_or(least).clamp(least, highest);
+            let (lot, winner) = (room.lot("1"), counting.first().map(|(_, paddle)| paddle));
+            prop_assert_eq!((&lot["leader"], &lot["price"]), (&json!(winner), &json!(price)));
+            let is_tie = counting.get(1).is_some_and(|(second, _)| *second == highest);
+            results.push((price, winner.copied().filter(|_| !is_tie)));
+        }
+        prop_assert_eq!(results[0], results[1]);
+        Ok(())
+    });
+}
+
+fn check_replay(room: &Saleroom) -> TestCaseResult {
+    let report = Audit::default().run(room.private_log().as_bytes());
+    let report = report.map_err(|fault| TestCaseError::fail(fault.to_string()))?;
+    prop_assert_eq!(report.replay.sale(), Some(room.sale()));
+    Ok(())
+}
+
+/// The rooms of an origin that has started from a snapshot of these.
+fn restored(rooms: &Rooms) -> Rooms {
+    // It touches no file before it is flushed.
+    let replica = Replica::new(PathBuf::new());
+    replica.restore(&Export::of(rooms.clone()).encode()).unwrap();
+    replica.rooms().clone()
+}
+
+#[test]
+fn replaying_the_log_gives_the_state() {
+    check(40, (catalogue(), steps()), |(lots, steps)| {
+        let mut room = Saleroom::new(terms(), lots);
+        for step in steps {
+            room.run(step.command(&room)).ok();
+        }
+        check_replay(&room)
+    });
+}
+
+/// What happens to the cluster before a step of a timed sale.
+#[derive(Clone, Copy, Debug)]
+enum Interval {
+    Confirmed,
+    Outage,
+    Election,
+}
+
+fn wait(room: &mut Saleroom, duration_ms: u64, interval: Interval) {
+    room.time += duration_ms;
+    let mut notes = vec![Note::Confirmed { at: room.time, until: room.time + 1_000 }];
+    match interval {
+        Interval::Confirmed => {}
+        Interval::Outage => notes.push(Note::Interrupted),
+        Interval::Election => room.rooms.leader_changed(),
+    }
+    room.commit(Vec::new(), notes);
+}
+
+#[test]
+fn a_timed_sale_is_the_same_after_a_replay_and_after_a_snapshot() {
+    let interval = prop_oneof![
+        10 => Just(Interval::Confirmed),
+        1 => Just(Interval::Outage),
+        1 => Just(Interval::Election),
+    ];
+    let timed =
+        collection::vec((0..900_u64, interval, prop::bool::weighted(0.2), steps::step()), 0..50);
+    let coverage = RefCell::new(Coverage::new());
+    check(
+        30,
+        (catalogue(), option::weighted(0.8, 1..3_000_u64), timed),
+        |(mut lots, extension, timed)| {
+            for (place, lot) in (1..).zip(&mut lots) {
+                (lot.opens_at, lot.closes_at) =
+                    (Some(BEGIN + place * 900), Some(BEGIN + place * 5_000));
+            }
+            let terms = Terms { extend_by_ms: extension.unwrap_or(0), ..terms() };
+            let mut room = Saleroom::new(terms, lots);
+            let mut twin = room.clone();
+            for (duration_ms, interval, restarts, step) in timed {
+                if restarts {
+                    twin.rooms = restored(&twin.rooms);
+                }
+                wait(&mut room, duration_ms, interval);
+                wait(&mut twin, duration_ms, interval);
+                let command = step.command(&room);
+                prop_assert_eq!(twin.run(command.clone()), room.run(command));
+                prop_assert_eq!(twin.rooms.next_due(), room.rooms.next_due());
+            }
+            prop_assert_eq!((twin.sale(), &twin.log), (room.sale(), &room.log));
+            let has_action = |action: &&str| room.log.contains(&format!(r#""action":"{action}""#));
+            coverage.borrow_mut().extend(["start", "extend", "end"].into_iter().filter(has_action));
+            check_replay(&room)
+        },
+    );
+    assert_reached(coverage, &["start", "extend", "end"]);
+}
+
+#[test]
+fn retractions_restore_price_leader_minimum_and_maximums() {
+    let restorable = |room: &Saleroom| {
+        let lot = room.lot("1");
+        ["price", "leader", "minimum", "maximums", "history"].map(|member| lot[member].clone())
+    };
+    let bids = collection::vec(steps::bidding(), 1..10);
+    check(
+        100,
+        (catalogue(), collection::vec(steps::step(), 0..25), bids),
+        |(lots, steps, bids)| {
+            let mut room = Saleroom::new(terms(), lots);
+            for step in steps {
+                room.run(step.command(&room)).ok();
+            }
+            let mut accepted = Vec::new();
+            for act in bids {
+                let before = restorable(&room);
+                accepted.extend(room.run(Step("1", act).command(&room)).map(|seq| (seq, before)));
+            }
+            for (seq, before) in accepted.into_iter().rev() {
+                prop_assert_eq!(room.on_lot("1", LotCommand::Retract(seq)).err(), None);
+                prop_assert_eq!(restorable(&room), before);
+            }
+            Ok(())
+        },
+    );
+}
+
+#[test]
+fn a_refused_command_changes_nothing_and_writes_nothing() {
+    check(40, (catalogue(), steps()), |(lots, steps)| {
+        let mut room = Saleroom::new(terms(), lots);
+        for step in steps {
+            let (before, head) = (room.rooms.sales().clone(), room.rooms.head(ROOM));
+            let length = room.log.len();
+            if room.run(step.command(&room)).is_err() {
+                prop_assert_eq!(room.rooms.sales(), &before);
+                prop_assert_eq!((room.rooms.head(ROOM), room.log.len()), (head, length));
+            }
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn the_hammer_falls_only_on_the_named_bid() {
+    check(40, (catalogue(), collection::vec(steps::step(), 0..25)), |(lots, steps)| {
+        let mut room = Saleroom::new(terms(), lots);
+        room.on_lot("1", LotCommand::Open).unwrap();
+        for step in steps {
+            room.run(step.command(&room)).ok();
+        }
+        room.on_lot("1", LotCommand::Reopen).ok();
+        let (before, last) = (room.lot("1"), room.rooms.head(ROOM).seq);
+        let leading = before["bid"].as_u64();
+        for seen in (1..=last + 1).map(Some).chain([None]).filter(|seen| *seen != leading) {
+            let outcome = room.on_lot("1", LotCommand::Close { seen, buyer: None });
+            prop_assert_eq!(outcome, Err("unseen-bid"));
+        }
+        room.on_lot("1", LotCommand::Close { seen: leading, buyer: None }).unwrap();
+        let (after, sells) = (room.lot("1"), before["reserve_met"] == true);
+        prop_assert_eq!((&after["bid"], &after["price"]), (&before["bid"], &before["price"]));
+        prop_assert_eq!(&after["leader"], if sells { &before["leader"] } else { &Value::Null });
+        Ok(())
+    });
+}
+
+/// All that others learn of a sale in which Zed leaves `maximum`, and lot 2 has `reserve`.
+fn public_record(
+    lots: &[Listing],
+    steps: &[Option<Step>],
+    maximum: u64,
+    reserve: u64,
+) -> Vec<String> {
+    let mut lots = lots.to_vec();
+    lots[1].reserve = Some(reserve);
+    let mut room = Saleroom::new(terms(), lots);
+    let secret = Act::Bid("zed", Source::Max, Some(Amount::Exactly(maximum)), Sender::Clerk);
+    let mut record = Vec::new();
+    for step in steps {
+        let step = step.clone().unwrap_or_else(|| Step("1", secret.clone()));
+        let mut command = step.command(&room);
+        // Nobody guesses the secret.
+        if let Command::Bid(bid) = &mut command
+            && bid.paddle != "zed"
+        {
+            bid.amount = bid.amount.filter(|amount| *amount != maximum);
+        }
+        record.push(format!("{:?}", room.run(command)));
+        let sale = room.sale();
+        record.extend(sale.lot(step.0).map(|lot| json!(lot.view(&sale.terms)).to_string()));
+        record.push(format!("{:?}", PADDLES.map(|paddle| sale.standings_of(paddle))));
+    }
+    record.push(json!(room.sale().view()).to_string());
+    for line in room.log.lines() {
+        let mut entry: Value = serde_json::from_str(line).unwrap();
+        for opaque in ["hash", "previous", "sealed", "encrypted"] {
+            entry[opaque] = json!(entry[opaque].as_str().map(str::len));
+        }
+        record.push(entry.to_string());
+    }
+    record
+}
+
+#[test]
+fn nothing_public_depends_on_a_maximum_or_reserve_that_the_bidding_has_not_reached() {
+    let steps = collection::vec(option::weighted(0.9, steps::step()), 0..50);
+    check(40, (catalogue(), steps), |(lots, steps)| {
+        let one = public_record(&lots, &steps, 60_000, 70_001);
+        let other = public_record(&lots, &steps, 900_000, 8_000_000);
+        prop_assert_eq!(one.len(), other.len());
+        for (one, other) in one.iter().zip(&other) {
+            prop_assert_eq!(one, other);
+        }
+        Ok(())
+    });
+}

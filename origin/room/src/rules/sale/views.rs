@@ -1,0 +1,242 @@
+//! What everybody, one bidder and the clerks each see of a sale.
+
+use std::cmp::Reverse;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::{Band, LotOutcome, Sale, SaleLot, Source, Terms};
+use crate::catalogue::decimals;
+use crate::rules::lot::State;
+
+const BOOK_MAXIMUMS_MAX: usize = 50;
+const BOOK_BIDS_MAX: usize = 20;
+
+/// A sale's terms. Amounts are in minor units.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Sale")]
+pub(crate) struct SaleView {
+    #[schemars(extend("const" = "sale"))]
+    kind: String,
+    title: Option<String>,
+    pub(crate) currency: String,
+    /// The digits of its minor unit.
+    decimals: u32,
+    increments: Vec<Band>,
+    /// Milliseconds that a late bid on a timed lot leaves for an answer.
+    extend_by: u64,
+    premium: Vec<PremiumView>,
+    /// The lot that is being sold, or was last.
+    pub(crate) current: Option<String>,
+    /// The number of lots.
+    lots: usize,
+    /// Changes when lots are imported or the terms are set.
+    catalogue: u64,
+}
+
+/// The buyer's premium on the part of a hammer price from this amount on.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Premium")]
+struct PremiumView {
+    from: u64,
+    #[schemars(with = "f64")]
+    percent: Value,
+}
+
+/// A lot of a sale. Amounts are in minor units, and times in milliseconds since 1970.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "SaleLot")]
+pub(crate) struct SaleLotView {
+    #[schemars(extend("const" = "lot"))]
+    kind: String,
+    pub(crate) lot: String,
+    pub(crate) title: String,
+    description: Option<String>,
+    image: Option<String>,
+    estimate_low: Option<u64>,
+    pub(crate) estimate_high: Option<u64>,
+    pub(crate) currency: String,
+    pub(crate) state: State,
+    pub(crate) outcome: Option<LotOutcome>,
+    pub(crate) opens_at: Option<u64>,
+    pub(crate) closes_at: Option<u64>,
+    extend_by: u64,
+    pub(crate) start: u64,
+    /// The highest standing bid, or else `start`.
+    pub(crate) price: u64,
+    /// A paddle, or `floor`. Null without bids, and once the lot has closed unsold.
+    pub(crate) leader: Option<String>,
+    /// Of the leader's bid.
+    pub(crate) source: Option<Source>,
+    /// The `seq` of the highest standing bid.
+    pub(crate) bid: Option<u64>,
+    /// The number of standing bids.
+    pub(crate) bids: u64,
+    /// The least next bid.
+    pub(crate) minimum: u64,
+    /// The table's step above `minimum`.
+    increment: u64,
+    /// Also true without a reserve.
+    pub(crate) reserve_met: bool,
+    /// The clerk has given fair warning.
+    pub(crate) warning: bool,
+    /// Of two versions of a lot, the one with the higher number is newer.
+    pub(crate) revision: u64,
+    #[serde(flatten)]
+    pub(crate) book: Option<Book>,
+}
+
+/// What only clerks get of a lot.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Book {
+    /// For clerks, as are the members below.
+    reserve: Option<u64>,
+    /// The leader's.
+    pub(crate) name: Option<String>,
+    /// The strongest 50.
+    maximums: Vec<MaximumView>,
+    /// The newest 20 standing bids.
+    history: Vec<BidView>,
+    /// On the hammer price of a sold lot.
+    pub(crate) premium: Option<u64>,
+    /// The recording from its opening to the hammer.
+    pub(crate) clip: Option<String>,
+    /// It has been open.
+    pub(crate) was_offered: bool,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Maximum")]
+struct MaximumView {
+    seq: u64,
+    subject: String,
+    name: Option<String>,
+    amount: u64,
+    /// The house has bid for it, so it can be retracted only with those bids.
+    has_bid: bool,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "StandingBid")]
+struct BidView {
+    seq: u64,
+    subject: String,
+    amount: u64,
+    source: Source,
+}
+
+/// What one bidder alone is told about a lot.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Standing {
+    pub(crate) lot: String,
+    pub(crate) leading: bool,
+    pub(crate) max: Option<u64>,
+    pub(crate) won: bool,
+}
+
+impl Standing {
+    /// The members of its message.
+    pub(crate) fn describe(&self) -> Value {
+        let mut message = json!(self);
+        message["kind"] = "standing".into();
+        message
+    }
+}
+
+impl SaleLot {
+    pub(crate) fn view(&self, terms: &Terms) -> SaleLotView {
+        let (listing, prices) = (self.listing.clone(), self.prices(terms));
+        let (highest, minimum) = (self.bidding.leading(), self.bidding.minimum(prices));
+        SaleLotView {
+            kind: "lot".to_owned(),
+            lot: listing.lot,
+            title: listing.title,
+            description: listing.description,
+            image: listing.image,
+            estimate_low: listing.estimate_low,
+            estimate_high: listing.estimate_high,
+            currency: terms.currency.clone(),
+            state: self.state(),
+            outcome: self.outcome,
+            opens_at: listing.opens_at,
+            closes_at: listing.closes_at,
+            extend_by: terms.extend_by_ms,
+            start: prices.start,
+            price: highest.map_or(prices.start, |bid| bid.amount),
+            leader: self.leader().map(str::to_owned),
+            source: self.winning_bid().map(|bid| bid.source),
+            bid: highest.map(|bid| bid.seq),
+            bids: self.bidding.count,
+            minimum,
+            increment: prices.table.next_above(minimum).saturating_sub(minimum),
+            reserve_met: self.is_reserve_met(),
+            warning: self.warning,
+            revision: self.revision,
+            book: None,
+        }
+    }
+
+    pub(crate) fn standing_of(&self, paddle: &str) -> Standing {
+        let leading = self.leader() == Some(paddle);
+        let max = self.bidding.maximum_of(paddle).map(|maximum| maximum.amount);
+        let won = leading && self.outcome.is_some();
+        Standing { lot: self.listing.lot.clone(), leading, max, won }
+    }
+}
+
+impl Sale {
+    pub(crate) fn view(&self) -> SaleView {
+        let Terms { title, currency, increments, extend_by_ms, premium } = self.terms.clone();
+        let premium = premium.iter();
+        let premium = premium.map(|band| PremiumView { from: band.from, percent: band.percent() });
+        SaleView {
+            kind: "sale".to_owned(),
+            title,
+            decimals: decimals(&currency),
+            currency,
+            increments: increments.0,
+            extend_by: extend_by_ms,
+            premium: premium.collect(),
+            current: self.current.clone(),
+            lots: self.lots.len(),
+            catalogue: self.catalogue,
+        }
+    }
+
+    /// A lot with its secrets.
+    pub(crate) fn view_for_clerk(&self, lot: &SaleLot) -> SaleLotView {
+        let name_of = |paddle: &str| self.identity_of(paddle)?.name.clone();
+        let mut maximums: Vec<_> = lot.bidding.maximums().collect();
+        maximums.sort_unstable_by_key(|(_, maximum)| Reverse(maximum.strength()));
+        let maximums = maximums.into_iter().map(|(paddle, maximum)| MaximumView {
+            seq: maximum.seq,
+            subject: paddle.clone(),
+            name: name_of(paddle),
+            amount: maximum.amount,
+            has_bid: maximum.first_bid.is_some(),
+        });
+        let history = lot.bidding.history().map(|bid| BidView {
+            seq: bid.seq,
+            subject: bid.paddle.clone(),
+            amount: bid.amount,
+            source: bid.source,
+        });
+        let sold = lot.winning_bid().filter(|_| lot.outcome.is_some());
+        let book = Book {
+            reserve: lot.listing.reserve,
+            name: lot.leader().and_then(name_of),
+            maximums: maximums.take(BOOK_MAXIMUMS_MAX).collect(),
+            history: history.take(BOOK_BIDS_MAX).collect(),
+            premium: sold.map(|bid| self.terms.premium_on(bid.amount)),
+            clip: None,
+            was_offered: lot.has_opened,
+        };
+        SaleLotView { book: Some(book), ..lot.view(&self.terms) }
+    }
+
+    pub(crate) fn standings_of(&self, paddle: &str) -> Vec<Standing> {
+        let names = self.bidders.get(paddle).into_iter().flat_map(|bidder| &bidder.lots);
+        names.filter_map(|name| self.lots.get(name)).map(|lot| lot.standing_of(paddle)).collect()
+    }
+}

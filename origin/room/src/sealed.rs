@@ -1,0 +1,40 @@
+//! Messages in a room's feed that only one bidder, or only the clerks, can read.
+//!
+//! They pass every node of the tree. A node gets a key from an origin only for a client of its own.
+
+use serde_json::{Value, json};
+
+use crate::cursor::Position;
+use crate::feed::{Effect, Message};
+use crate::message::merge;
+use crate::secret::Secret;
+
+/// Precedes an envelope's last member. No other message has it, so listeners need not parse any.
+const ADDRESS: &str = ",\"to\":\"";
+const ADDRESS_BYTES: usize = ADDRESS.len() + crate::secret::TAG_DIGITS + "\"}".len();
+
+fn number_of(Position { run, number }: Position) -> u128 {
+    (u128::from(run) << 48) ^ u128::from(number)
+}
+
+/// The body of the message at `position` that carries `message` to the holders of `key`.
+pub(crate) fn envelope(key: Secret, position: Position, message: &Value) -> Value {
+    let encrypted = key.encrypt(number_of(position), message.to_string());
+    json!({ "kind": "sealed", "encrypted": encrypted, "to": key.tag() })
+}
+
+/// The tag of the key that opens a message, if it is an envelope.
+pub(crate) fn addressee(message: &Message) -> Option<&str> {
+    let text = Some(&message.text).filter(|_| message.effect == Effect::Passing)?;
+    let end = text.get(text.len().checked_sub(ADDRESS_BYTES)?..)?;
+    end.strip_prefix(ADDRESS)?.strip_suffix("\"}")
+}
+
+/// What an envelope carries, with the envelope's `cursor` and `time`.
+pub(crate) fn open(key: Secret, message: &Message) -> Option<String> {
+    let envelope: Value = serde_json::from_str(&message.text).ok()?;
+    let mut carried =
+        key.decrypt(number_of(message.cursor.position), envelope["encrypted"].as_str()?)?;
+    merge(&mut carried, json!({ "cursor": envelope["cursor"], "time": envelope["time"] }));
+    Some(carried.to_string())
+}

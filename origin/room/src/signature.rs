@@ -1,0 +1,92 @@
+//! Signs receipts as compact JWS (RFC 7515, with the EdDSA of RFC 8037), and checks them.
+
+use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, KeyPair as _, UnparsedPublicKey};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use crate::entry::Hash;
+
+/// What a signature covers.
+#[derive(Serialize)]
+struct Statement<'a> {
+    hash: String,
+    room: &'a str,
+    seq: u64,
+}
+
+pub(crate) struct Signer {
+    key: Ed25519KeyPair,
+    /// The public key as a JWK.
+    jwk: Value,
+    /// Encoded, with its dot.
+    header: String,
+}
+
+impl Signer {
+    /// `None` unless `seed` has 32 bytes.
+    pub(crate) fn new(seed: &[u8]) -> Option<Self> {
+        let key = Ed25519KeyPair::from_seed_unchecked(seed).ok()?;
+        let x = URL_SAFE_NO_PAD.encode(key.public_key());
+        let mut jwk = json!({ "crv": "Ed25519", "kty": "OKP", "x": x });
+        // The thumbprint of RFC 7638.
+        let id = URL_SAFE_NO_PAD.encode(Hash::of(jwk.to_string().as_bytes()).0);
+        crate::message::merge(&mut jwk, json!({ "alg": "EdDSA", "kid": id, "use": "sig" }));
+        let header = URL_SAFE_NO_PAD.encode(json!({ "alg": "EdDSA", "kid": id }).to_string()) + ".";
+        Some(Self { key, jwk, header })
+    }
+
+    pub(crate) fn key_set(&self) -> Value {
+        json!({ "keys": [self.jwk] })
+    }
+
+    pub(crate) fn sign(&self, room: &str, seq: u64, hash: Hash) -> String {
+        // Texts and a number always serialize.
+        let statement = serde_json::to_vec(&Statement { hash: hash.to_string(), room, seq });
+        let mut text = self.header.clone();
+        URL_SAFE_NO_PAD.encode_string(statement.unwrap_or_default(), &mut text);
+        let signature = self.key.sign(text.as_bytes());
+        text.push('.');
+        URL_SAFE_NO_PAD.encode_string(signature, &mut text);
+        text
+    }
+}
+
+/// What `signature` states, if a key of the JWK set `keys` has made it.
+pub(crate) fn statement_in(signature: &str, keys: &Value) -> Option<Value> {
+    let decode = |text: &str| URL_SAFE_NO_PAD.decode(text).ok();
+    let (signed, signature) = signature.rsplit_once('.')?;
+    let (signature, (_, statement)) = (decode(signature)?, signed.split_once('.')?);
+    let mut keys = keys["keys"].as_array()?.iter().filter_map(|key| decode(key["x"].as_str()?));
+    keys.find(|key| {
+        UnparsedPublicKey::new(&ED25519, key).verify(signed.as_bytes(), &signature).is_ok()
+    })?;
+    serde_json::from_slice(&decode(statement)?).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_key_of_rfc_8037_gets_its_public_part_and_thumbprint() {
+        let seed = URL_SAFE_NO_PAD.decode("nWGxne_9WmC6hEr0kuwsxERJxWl7MmkZcDusAxyuf2A").unwrap();
+        let key = &Signer::new(&seed).unwrap().key_set()["keys"][0];
+        assert_eq!(key["x"], "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo");
+        assert_eq!(key["kid"], "kPrK_qmxVWaYVA9wwBF6Iuo3vVzz7TxHCTwXBygrS4k");
+    }
+
+    #[test]
+    fn only_the_signers_keys_accept_a_signature_and_only_unchanged() {
+        let [signer, other] = [1, 2].map(|seed| Signer::new(&[seed; 32]).unwrap());
+        let (signature, keys) = (signer.sign("a/b", 7, Hash([9; 32])), signer.key_set());
+        let stated = json!({ "room": "a/b", "seq": 7, "hash": "09".repeat(32) });
+        assert_eq!(statement_in(&signature, &keys), Some(stated));
+        assert_eq!(statement_in(&signature, &other.key_set()), None);
+        let later = signer.sign("a/b", 8, Hash([9; 32]));
+        let (statement, old) =
+            (later.rsplit_once('.').unwrap().0, signature.rsplit_once('.').unwrap().1);
+        assert_eq!(statement_in(&format!("{statement}.{old}"), &keys), None);
+    }
+}

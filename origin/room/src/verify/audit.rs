@@ -1,0 +1,183 @@
+//! Checks a log's chain, its receipts and their signatures, and repeats its sale by the rules.
+
+use std::collections::HashMap;
+use std::io::BufRead;
+
+use serde_json::Value;
+
+use super::{Fault, Verified};
+use crate::entry::{Hash, Members, SALE_VERSION, VERSION, canonical};
+use crate::rules::sale::Replay;
+use crate::secret::is_sealed_in;
+use crate::signature::statement_in;
+
+/// What a receipt and its entry must agree on.
+const COMPARED: [&str; 5] = ["room", "seq", "id", "lot", "amount"];
+
+/// What to hold against a log.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct Audit {
+    /// Objects with at least a `hash`. Each must be in the log.
+    pub receipts: Vec<Value>,
+    /// A JWK set. Each receipt must be signed by one of its keys.
+    pub keys: Option<Value>,
+    /// Accepts the bidders' log, which has only the hashes of some votes and bans.
+    pub allows_withheld: bool,
+}
+
+/// What an audit has found in an intact log.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct Report {
+    /// Its length and its last hash.
+    pub chain: Verified,
+    /// The `seq` of each receipt's entry.
+    pub receipts: Vec<u64>,
+    /// Votes and bans of which it has only the hashes.
+    pub withheld: u64,
+    /// Entries whose `private` it lacks.
+    pub sealed: u64,
+    /// The number of lots of its sale, if it has a sale and all that is needed to repeat it.
+    pub replayed_lots: Option<usize>,
+    pub(crate) replay: Replay,
+}
+
+/// An entry without its `hash`, and its `private` apart.
+struct Entry {
+    members: Members,
+    private: Option<Value>,
+}
+
+impl Audit {
+    /// # Errors
+    /// The first fault.
+    pub fn run(&self, log: impl BufRead) -> Result<Report, Fault> {
+        self.receipts.iter().try_for_each(|receipt| self.check_signature(receipt))?;
+        let mut wanted = HashMap::<_, Vec<_>>::new();
+        for (index, receipt) in self.receipts.iter().enumerate() {
+            wanted.entry(receipt["hash"].as_str().unwrap_or_default()).or_default().push(index);
+        }
+        let mut report = Report { receipts: vec![0; self.receipts.len()], ..Report::default() };
+        let mut last_line = 0;
+        for (line, bytes) in (1..).zip(log.split(b'\n')) {
+            let bytes = bytes?;
+            // Editors add a byte order mark, carriage returns and empty lines.
+            let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).trim_ascii();
+            if bytes.is_empty() {
+                continue;
+            }
+            let entry = report
+                .take(bytes, self.allows_withheld)
+                .map_err(|what| Fault::Entry { line, what })?;
+            for index in wanted.remove(&*report.chain.hash.to_string()).unwrap_or_default() {
+                if let Some(member) = entry.difference_from(&self.receipts[index]) {
+                    return Err(Fault::OtherReceipt { line, member });
+                }
+                report.receipts[index] = report.chain.entries;
+            }
+            last_line = line;
+        }
+        match report.chain.entries {
+            0 => return Err(Fault::Empty),
+            entries if !wanted.is_empty() => return Err(Fault::NoReceipt(entries)),
+            _ => {}
+        }
+        if report.sealed == 0 && !report.replay.is_complete() {
+            let what = "the log was cut short: the rules give a further bid for a maximum".into();
+            return Err(Fault::Entry { line: last_line, what });
+        }
+        let replayed = report.replay.sale().filter(|_| report.sealed == 0);
+        report.replayed_lots = replayed.map(|sale| sale.lots().len());
+        Ok(report)
+    }
+
+    fn check_signature(&self, receipt: &Value) -> Result<(), Fault> {
+        let Some(keys) = &self.keys else { return Ok(()) };
+        let signature = receipt["signature"].as_str().ok_or(Fault::Unsigned)?;
+        let stated = statement_in(signature, keys).ok_or(Fault::WrongSignature)?;
+        let is_stated = |name: &str| receipt.get(name).is_none_or(|value| *value == stated[name]);
+        ["room", "seq", "hash"]
+            .into_iter()
+            .all(is_stated)
+            .then_some(())
+            .ok_or(Fault::WrongSignature)
+    }
+}
+
+impl Report {
+    /// Takes the next line. An error says what is wrong with it.
+    fn take(&mut self, line: &[u8], allows_withheld: bool) -> Result<Entry, String> {
+        let mut members: Members =
+            serde_json::from_slice(line).map_err(|error| format!("not a JSON object ({error})"))?;
+        let stated = members.remove("hash").ok_or("the entry has no `hash`")?;
+        let seq = self.chain.entries + 1;
+        let private = members.contains_key("sealed").then(|| members.remove("private")).flatten();
+        let is_withheld = allows_withheld && members.keys().eq(["previous", "seq"]);
+        let hash = match is_withheld {
+            true => stated.as_str().and_then(Hash::parse).ok_or("its `hash` is no SHA-256")?,
+            false => Hash::of(canonical(&members).as_bytes()),
+        };
+        let member = |name: &str| members.get(name).unwrap_or(&Value::Null);
+        if stated != hash.to_string() {
+            return Err(format!(
+                "entry {seq} was changed: its content has the hash {hash}, not {stated}"
+            ));
+        }
+        if !is_withheld && ![VERSION, SALE_VERSION].iter().any(|known| member("v") == known) {
+            let found = member("v");
+            return Err(format!(
+                "the entry has version {found}, and this program reads up to {SALE_VERSION}"
+            ));
+        }
+        if *member("seq") != seq {
+            return Err(format!("entry {seq} is missing: found entry {}", member("seq")));
+        }
+        if *member("previous") != self.chain.hash.to_string() {
+            return Err(format!("entry {seq} does not follow the one before: either was replaced"));
+        }
+        if private.as_ref().is_some_and(|private| !is_sealed_in(private, &members)) {
+            return Err(format!(
+                "the `private` of entry {seq} was changed: it is not what was sealed"
+            ));
+        }
+        // A sale seals its votes and bans, so this could only hide something else.
+        if is_withheld && self.replay.sale().is_some() {
+            return Err(format!("entry {seq} is withheld, which no entry of a sale may be"));
+        }
+        (self.chain.entries, self.chain.hash) = (seq, hash);
+        self.withheld += u64::from(is_withheld);
+        self.sealed += u64::from(members.contains_key("sealed") && private.is_none());
+        if self.sealed == 0 {
+            let replayed = self.replay.take(&members, private.as_ref());
+            replayed.map_err(|why| format!("entry {seq} breaks the rules of the sale: {why}"))?;
+        }
+        Ok(Entry { members, private })
+    }
+}
+
+impl Entry {
+    /// The first member in which a receipt says something else.
+    fn difference_from(&self, receipt: &Value) -> Option<&'static str> {
+        let disclosed = receipt.get("private").filter(|private| !private.is_null());
+        if disclosed.is_some_and(|private| !is_sealed_in(private, &self.members)) {
+            return Some("private");
+        }
+        let private = disclosed.or(self.private.as_ref());
+        // Nothing but the place of a vote can be checked in the bidders' log.
+        let is_vote = match self.members.get("kind") {
+            Some(kind) => {
+                kind == "vote" && self.members.contains_key("sealed") && private.is_none()
+            }
+            None => true,
+        };
+        // A receipt repeats an id that was sent as a number, and the entry has its text.
+        let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        let differs = |name: &&str| {
+            let own = self.members.get(*name).or_else(|| private?.get(name));
+            let is_hidden = own.is_none() && is_vote && matches!(*name, "room" | "id");
+            !is_hidden && receipt.get(name).is_some_and(|given| Some(text(given)) != own.map(text))
+        };
+        COMPARED.into_iter().find(differs)
+    }
+}
