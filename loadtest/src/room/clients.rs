@@ -65,15 +65,17 @@ pub(super) struct Sender {
 
 impl Sender {
     /// Each bid is above all that were sent before, so only one that is overtaken is too low.
-    pub(super) async fn bid(self, lot: String, next: Arc<AtomicU64>) -> Tally {
-        self.send(|now| json!({ "kind": "bid", "id": now, "lot": lot, "amount": next.fetch_add(1, Ordering::Relaxed) })).await
+    pub(super) async fn bid(self, lot: String, next: Arc<AtomicU64>, has_two_names: bool) -> Tally {
+        let second = has_two_names.then(|| format!("{}-b", self.url));
+        self.send(second, |now| json!({ "kind": "bid", "id": now, "lot": lot, "amount": next.fetch_add(1, Ordering::Relaxed) })).await
     }
 
     pub(super) async fn chat(self) -> Tally {
-        self.send(|now| json!({ "kind": "chat", "id": now, "text": format!("A line of ordinary length, {SENT_AT}{now}") })).await
+        self.send(None, |now| json!({ "kind": "chat", "id": now, "text": format!("A line of ordinary length, {SENT_AT}{now}") })).await
     }
 
-    async fn send(self, message: impl Fn(u64) -> Value) -> Tally {
+    /// It takes turns with `second_url`, if there is one.
+    async fn send(self, second_url: Option<String>, message: impl Fn(u64) -> Value) -> Tally {
         let (http, mut tally) = (Http::new(None), Tally::default());
         let mut ticks = Duration::from_secs(1)
             .checked_div(self.rate)
@@ -92,7 +94,8 @@ impl Sender {
                 return tally;
             }
             let sent_us = clock::now_us();
-            match http.json(Method::POST, &self.url, Some(&message(sent_us))).await {
+            let url = second_url.as_ref().filter(|_| tally.accepted % 2 == 1).unwrap_or(&self.url);
+            match http.json(Method::POST, url, Some(&message(sent_us))).await {
                 Ok(receipt) => {
                     tally.latency.record(clock::now_us().saturating_sub(sent_us));
                     tally.accepted +=

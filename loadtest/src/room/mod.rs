@@ -48,6 +48,9 @@ pub(crate) struct Options {
     /// Lots that the bidders are spread over
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1_000))]
     lots: u16,
+    /// Makes the room a sale. Each bidder then has two names, since a leader cannot bid again
+    #[arg(long)]
+    sale: bool,
     /// Chatters
     #[arg(long, default_value_t = 0)]
     chatters: usize,
@@ -70,6 +73,21 @@ impl Options {
     }
 }
 
+async fn open_lots(options: &Options, admin: &Http, lots: &[&str]) -> anyhow::Result<()> {
+    let url = |resource: &str| format!("{}/-/{resource}", options.url(0, "api/v1/rooms"));
+    if options.sale && !lots.is_empty() {
+        let terms = json!({ "currency": "EUR", "increments": [{ "from": 0, "step": 1 }] });
+        let catalogue = lots.iter().map(|lot| json!({ "lot": lot, "title": lot })).collect();
+        admin.json(Method::PUT, &url("sale"), Some(&terms)).await?;
+        admin.json(Method::POST, &url("lots"), Some(&catalogue)).await?;
+    }
+    for lot in lots {
+        let (method, end) = if options.sale { (Method::POST, "/open") } else { (Method::PUT, "") };
+        admin.json(method, &url(&format!("lots/{lot}{end}")), Some(&json!({}))).await?;
+    }
+    Ok(())
+}
+
 pub(crate) async fn run(
     options: &Options,
     stop: impl Future<Output = ()>,
@@ -80,12 +98,8 @@ pub(crate) async fn run(
         .map(|number| (format!("load-{run}-{number}"), Arc::new(AtomicU64::new(1))))
         .collect();
     let lot_url = |lot: &str| format!("{}/-/lots/{lot}", options.url(0, "api/v1/rooms"));
-    for (lot, _) in &lots {
-        admin
-            .json(Method::PUT, &lot_url(lot), Some(&json!({})))
-            .await
-            .context("cannot open a lot")?;
-    }
+    let names: Vec<_> = lots.iter().map(|(lot, _)| lot.as_str()).collect();
+    open_lots(options, &admin, &names).await.context("cannot open a lot")?;
     let (sending, listening) = (watch::Sender::new(()), watch::Sender::new(()));
     let mut listeners = JoinSet::new();
     let mut sockets = stream::iter(0..options.listeners)
@@ -108,7 +122,11 @@ pub(crate) async fn run(
     };
     let (mut bidders, mut chatters) = (JoinSet::new(), JoinSet::new());
     for (index, (lot, next)) in lots.iter().cloned().cycle().take(options.bidders).enumerate() {
-        bidders.spawn(sender("bidder", index, options.bidders, options.bid_rate).bid(lot, next));
+        bidders.spawn(sender("bidder", index, options.bidders, options.bid_rate).bid(
+            lot,
+            next,
+            options.sale,
+        ));
     }
     for index in 0..options.chatters {
         chatters.spawn(sender("chatter", index, options.chatters, options.chat_rate).chat());
@@ -125,8 +143,9 @@ pub(crate) async fn run(
     drop(listening);
     let deliveries = Tally::sum(listeners.join_all().await);
     for (lot, _) in &lots {
+        let end = if options.sale { "pass" } else { "close" };
         admin
-            .json(Method::POST, &format!("{}/close", lot_url(lot)), None)
+            .json(Method::POST, &format!("{}/{end}", lot_url(lot)), None)
             .await
             .context("cannot close a lot")?;
     }
