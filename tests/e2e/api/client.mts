@@ -89,6 +89,33 @@ async function rooms(api: Api, { stream, cursor }: Scene) {
   ok(await api.DELETE('/api/v1/rooms/{stream}', { params: { ...room, query: { force: true } } }));
 }
 
+async function sale(api: Api) {
+  const room = { path: { stream: 'sale/spring' } };
+  const lot = (name: string) => ({ params: { path: { ...room.path, lot: name } } });
+  const terms = { currency: 'EUR', premium: [{ from: 0, percent: 22.5 }] };
+  const catalogue = ['1', '2', '3'].map((name) => ({ lot: name, title: 'Clock', start: 10_000 }));
+  ok(await api.PUT('/api/v1/rooms/{stream}/-/sale', { params: room, body: terms }));
+  ok(await api.POST('/api/v1/rooms/{stream}/-/lots', { params: room, body: catalogue }));
+  ok(await api.PATCH('/api/v1/rooms/{stream}/-/lots/{lot}', { ...lot('1'), body: { reserve: 12_000 } }));
+  ok(await api.POST('/api/v1/rooms/{stream}/-/lots/{lot}/open', lot('1')));
+  assert.equal(ok(await api.GET('/api/v1/rooms/{stream}/-/sale', { params: room })).current, '1');
+  ok(await api.PUT('/api/v1/rooms/{stream}/-/lots/{lot}/ask', { ...lot('1'), body: { amount: 9_500 } }));
+  const bids = '/api/v1/rooms/{stream}/-/lots/{lot}/bids';
+  const { seq } = ok(await api.POST(bids, { ...lot('1'), body: { source: 'floor' } }));
+  ok(await api.DELETE(`${bids}/{seq}`, { params: { path: { ...room.path, lot: '1', seq: String(seq) } } }));
+  ok(await api.POST(bids, { ...lot('1'), body: { source: 'max', subject: '12', amount: 20_000 } }));
+  ok(await api.POST('/api/v1/rooms/{stream}/-/lots/{lot}/warn', lot('1')));
+  const { bid } = ok(await api.GET('/api/v1/rooms/{stream}/-/lots/{lot}', lot('1')));
+  ok(await api.POST('/api/v1/rooms/{stream}/-/lots/{lot}/close', { ...lot('1'), body: { seq: bid } }));
+  ok(await api.POST('/api/v1/rooms/{stream}/-/lots/{lot}/pass', lot('2')));
+  ok(await api.POST('/api/v1/rooms/{stream}/-/lots/{lot}/reopen', lot('2')));
+  ok(await api.DELETE('/api/v1/rooms/{stream}/-/lots/{lot}', lot('3')));
+  const { lots } = ok(await api.GET('/api/v1/rooms/{stream}/-/lots', { params: room }));
+  assert.deepEqual([lots[0]?.premium, lots[1]?.state, lots[2]?.outcome], [2_700, 'open', 'withdrawn']);
+  assert.equal(ok(await api.GET('/api/v1/rooms/{stream}', { params: room })).lots[0]?.price, 12_000);
+  assert.match(ok(await api.GET('/api/v1/rooms/{stream}/-/results.csv', { params: room, parseAs: 'text' })), /sold,12/);
+}
+
 async function cluster(api: Api, { stream, relay }: Scene) {
   ok(await api.PUT('/api/v1/cluster/tree', { body: { gateways: 3 } }));
   const { gateways, nodes } = ok(await api.GET('/api/v1/cluster'));
@@ -111,5 +138,5 @@ async function sessions(api: Api, { stream }: Scene) {
 export async function callEverything(scene: Scene, observer: Middleware) {
   const api = createClient<paths>({ baseUrl: scene.url });
   api.use(observer);
-  for (const part of [node, ads, streams, rooms, cluster, sessions]) await part(api, scene);
+  for (const part of [node, ads, streams, rooms, sale, cluster, sessions]) await part(api, scene);
 }

@@ -52,7 +52,16 @@ export async function ports(count = 1) {
  */
 export async function startNode(
   name,
-  { env = {}, args = [], command = 'serve', join = null, relay = false, everywhere = [], favoured = false } = {},
+  {
+    env = {},
+    args = [],
+    command = 'serve',
+    join = null,
+    relay = false,
+    everywhere = [],
+    favoured = false,
+    binary = BINARY,
+  } = {},
 ) {
   const at = {
     http: await ports(),
@@ -73,7 +82,7 @@ export async function startNode(
     HEADWATER_JOIN_TOKEN: joinToken(join, relay),
     ...(relay && { HEADWATER_CLUSTER__ROLE: 'relay' }),
   };
-  const [file, ...words] = [...(favoured ? [FAVOUR] : []), BINARY, command, '--data', data, ...args];
+  const [file, ...words] = [...(favoured ? [FAVOUR] : []), binary, command, '--data', data, ...args];
   const launch = (log) =>
     new Program(log, file, words, { RUST_LOG: process.env.RUST_LOG ?? 'info', ...listen, ...member, ...env });
   const program = launch(name);

@@ -125,11 +125,28 @@ fn data_of_the_second_release_opens_whole() {
         // The room goes on under the newer rules, and older programs no longer open the folders.
         operate(&members[0], "POST", &format!("{ROOM}/-/lots/7/close"), &Value::Null).await;
         assert!(log_of(&members[2], ROOM).await.starts_with(ROOM_LOG));
+        check_sale(&members[3]).await;
         let format = || std::fs::read_to_string(members[2].data().join("cluster/format"));
         until("the folder is marked", || async { format().is_ok_and(|it| it == "2\n") })
             .await
             .expect("no timeout");
     });
+}
+
+/// The old room runs a sale, and its log goes on from the old one.
+async fn check_sale(relay: &Member) {
+    let floor_bid = json!({ "source": "floor", "subject": "12" });
+    for (method, resource, body) in [
+        ("PUT", "sale", json!({ "currency": "EUR" })),
+        ("POST", "lots", json!([{ "lot": "101", "title": "Clock" }])),
+        ("POST", "lots/101/open", Value::Null),
+        ("POST", "lots/101/bids", floor_bid),
+    ] {
+        operate(relay, method, &format!("{ROOM}/-/{resource}"), &body).await;
+    }
+    let log = log_of(relay, ROOM).await;
+    let report = headwater_room::verify::Audit::default().run(&log[..]).expect("an intact log");
+    assert!(log.starts_with(ROOM_LOG) && report.replayed_lots == Some(1));
 }
 
 async fn certificate_of(node: &Member) -> String {

@@ -45,6 +45,10 @@ async fn a_restored_cluster_has_its_logs_its_keys_and_its_revocations() {
     encoder.kill().await.expect("it was running");
     answer_with(&node.client(), "/api/v1/recordings?stream=film", "finished").await;
     assert_eq!(call(node, "DELETE", "/api/v1/tokens/refund", &Value::Null).await.0, 204);
+    operate(node, "PUT", "spring/-/sale", &json!({ "currency": "EUR" })).await;
+    let lots = json!([{ "lot": "1", "title": "Clock", "reserve": 4_500 }]);
+    operate(node, "POST", "spring/-/lots", &lots).await;
+    let receipt_keys = call(node, "GET", "/rooms/-/keys", &Value::Null).await;
     let (stop, mut bidders) = (CancellationToken::new(), tokio::task::JoinSet::new());
     for (lot, node) in old.members.iter().enumerate() {
         operate(node, "PUT", &format!("sale/-/lots/{lot}"), &json!({})).await;
@@ -80,6 +84,8 @@ async fn a_restored_cluster_has_its_logs_its_keys_and_its_revocations() {
         &log[..log[..log.len() - 1].iter().rposition(|byte| *byte == b'\n').expect("entries")];
     assert!(log.starts_with(&before) && after.starts_with(kept));
     verify(&log[..], None).expect("an intact log");
+    assert_eq!(call(node, "GET", "/rooms/-/keys", &Value::Null).await, receipt_keys);
+    assert_eq!(operate(node, "GET", "spring/-/lots/1", &Value::Null).await["reserve"], 4_500);
     assert!(is_revoked(node, "refund").await);
     assert!(frames_in(node, "film", recording.as_str().expect("an id"), "video").await >= 30);
 }

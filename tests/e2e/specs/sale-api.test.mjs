@@ -1,0 +1,221 @@
+// A sale by its API, on an origin and two relays: rights, secrets, proof, webhooks and results.
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { createHash, createPublicKey, verify as verifySignature } from 'node:crypto';
+import fs from 'node:fs';
+import path from 'node:path';
+import { after, before, test } from 'node:test';
+import { publishRtmp } from '../lib/encoders.mjs';
+import { startNode } from '../lib/node.mjs';
+import { Caller, SECRET, token, verify } from '../lib/sale-api.mjs';
+import { checksums, scratchFolder, serve } from '../lib/services.mjs';
+import { until } from '../lib/wait.mjs';
+
+const STREAM = 'sale/spring';
+/** What the bidding never reaches, and what is Ann's alone. */
+const SECRETS = { reserve: 765_432_100, maximum: 654_320_000, early: 543_210_000, limit: 1_987_654_321 };
+const PRIVATE = ['Ann Example', 'customer-ann'];
+const CATALOGUE = 'Lot,Title,Start,Reserve\n1,=Clock,100,\n2,Desk,100,"7,654,321.00"\n3,Map,100,\n';
+const TERMS = { currency: 'EUR', increments: [{ from: 0, step: 1_000 }], premium: [{ from: 0, percent: 22.5 }] };
+
+let origin, near, far, hooks, publisher, clerk, ann, bob, feeds;
+const at = (node, claims) => new Caller(node.url, STREAM, { play: STREAM, ...claims });
+const receipts = [];
+
+before(async () => {
+  hooks = await serve(() => ({}));
+  const shared = { RUST_LOG: 'debug', HEADWATER_RECORD: `[{streams="**",to="${scratchFolder()}"}]` };
+  const env = {
+    ...shared,
+    HEADWATER_AUTH__KEYS: `[{secret="${SECRET}"}]`,
+    HEADWATER_WEBHOOKS: `[{url="${hooks.url}",events=["lot.closed","lot.reopened"]}]`,
+  };
+  origin = await startNode('sale-origin', { env });
+  near = await startNode('sale-near', { env: shared, join: origin, relay: true, args: ['--name', 'near'] });
+  far = await startNode('sale-far', { env: shared, join: origin, relay: true, args: ['--name', 'far'] });
+  publisher = publishRtmp('sale-video', origin, `${STREAM}?token=${token({ publish: STREAM })}`, {
+    size: '160x90',
+    gop: 15,
+  });
+  await origin.live(STREAM);
+  clerk = at(near, { sub: 'cleo', room: 'clerk' });
+  ann = at(near, { sub: PRIVATE[1], paddle: 12, name: PRIVATE[0], bid_limit: SECRETS.limit, room: 'bid' });
+  bob = at(far, { sub: 'bob', room: ['bid', 'chat'], bid_limit: 50_000 });
+});
+
+after(async () => {
+  Object.values(feeds ?? {}).forEach((feed) => feed.stop());
+  await Promise.all([publisher, origin, near, far].map((one) => one?.kill()));
+  hooks.stop();
+});
+
+test('only a clerk of this room runs its sale', async () => {
+  const others = [
+    bob,
+    at(origin, { api: true }),
+    at(origin, { room: 'moderate' }),
+    at(origin, { room: 'clerk', play: 'sale/autumn' }),
+  ];
+  for (const caller of others) assert.equal((await caller.api('PUT', 'sale', TERMS)).status, 403);
+  assert.equal((await clerk.api('POST', 'lots', CATALOGUE)).status, 404);
+  assert.equal((await clerk.api('PUT', 'sale', { ...TERMS, increments: [{ from: 5, step: 1 }] })).status, 400);
+  assert.equal((await clerk.must('PUT', 'sale', TERMS)).current, null);
+  assert.equal((await clerk.request('DELETE', `/api/v1/rooms/${STREAM}`)).status, 403);
+  assert.equal((await new Caller(far.url, STREAM, { admin: true }).api('GET', 'log?private=1')).status, 200);
+});
+
+test('a catalogue is checked by row, and a repeated import acts once', async () => {
+  const wrong = await clerk.api('POST', 'lots', `${CATALOGUE}4,Vase,$100,\n`);
+  assert.deepEqual([wrong.status, wrong.json.errors.map(({ row }) => row)], [400, [5]]);
+  assert.equal((await clerk.must('POST', 'lots?dry_run=1', CATALOGUE)).lots[1].reserve, SECRETS.reserve);
+  assert.deepEqual((await clerk.must('GET', 'lots')).lots, []);
+  const once = { 'idempotency-key': 'import' };
+  for (const _ of [1, 2]) await clerk.must('POST', 'lots', CATALOGUE, once);
+  const again = await clerk.api('POST', 'lots', CATALOGUE);
+  assert.deepEqual([again.status, again.json.errors.map(({ row }) => row)], [409, [2, 3, 4]]);
+
+  const page = await bob.read('lots?limit=2');
+  assert.deepEqual([page.json.lots.length, page.json.next], [2, '2']);
+  const known = { 'if-none-match': page.headers.get('etag') };
+  assert.equal((await bob.read('lots?limit=2', known)).status, 304);
+  await clerk.must('PATCH', 'lots/2', { title: 'Walnut desk' });
+  assert.equal((await bob.read('lots?limit=2', known)).json.lots[1].title, 'Walnut desk');
+});
+
+test('maximums bid, limits hold, and the hammer falls on the bid that the clerk has seen', async () => {
+  feeds = { ann: await ann.listen(), bob: await bob.listen() };
+  await clerk.must('POST', 'lots/1/open');
+  receipts.push(await ann.send({ kind: 'max-bid', lot: '1', amount: SECRETS.maximum + 999 }));
+  receipts.push(await ann.send({ kind: 'max-bid', lot: '3', amount: SECRETS.early }));
+  const seen = (await clerk.must('GET', 'lots/1')).bid;
+  const reasonOf = async (caller, more) => (await caller.send({ kind: 'bid', lot: '1', ...more })).reason;
+  assert.deepEqual(
+    [
+      await reasonOf(ann, { amount: 20_000 }),
+      await reasonOf(bob, { amount: 20_001 }),
+      await reasonOf(bob, { amount: 51_000 }),
+      await reasonOf(bob, { amount: 20_000, currency: 'GBP' }),
+    ],
+    ['already-leading', 'off-step', 'over-limit', 'invalid'],
+  );
+  receipts.push(await bob.send({ kind: 'bid', lot: '1', amount: 20_000 }));
+  assert.equal((await clerk.api('POST', 'lots/1/close', { seq: seen })).status, 409);
+  await clerk.hammer('1');
+  await clerk.must('POST', 'lots/1/reopen');
+  await until('a second of the lot is recorded', async () => {
+    const [{ opens_at: opened }, { recordings }] = [
+      await clerk.must('GET', 'lots/1'),
+      await origin.api('/api/v1/recordings'),
+    ];
+    return Date.parse(recordings[0].end) > Math.max(opened, Date.parse(recordings[0].start)) + 1_000;
+  });
+  await clerk.hammer('1');
+  await clerk.must('POST', 'lots/2/open');
+  await clerk.must('POST', 'lots/2/bids', { id: 'f', source: 'floor' });
+  await clerk.hammer('2');
+
+  await until('Ann is told that she has won', () => feeds.ann.messages().some(({ won }) => won));
+  await until('Bob has the last lot', () => feeds.bob.messages().some(({ outcome }) => outcome === 'unsold'));
+  await until('the webhook has all', () => hooks.requests.length === 4);
+  assert.deepEqual(
+    hooks.requests.map(({ body }) => JSON.parse(body)).map(({ event, lot }) => [event, lot.leader, lot.clerk]),
+    [
+      ['lot.closed', '12', 'cleo'],
+      ['lot.reopened', '12', 'cleo'],
+      ['lot.closed', '12', 'cleo'],
+      ['lot.closed', null, 'cleo'],
+    ],
+  );
+});
+
+function filesBelow(folder) {
+  const paths = fs.readdirSync(folder, { recursive: true }).map((name) => path.join(folder, name));
+  return paths.filter((file) => fs.statSync(file).isFile()).map((file) => fs.readFileSync(file, 'latin1'));
+}
+
+test('nothing that another bidder, a holder of `api` or an uninvolved relay can get has a secret', async () => {
+  const { paths } = await origin.api('/api/v1/openapi.json');
+  const fill = (route) => ['1', '2', '3'].map((lot) => route.replace('{stream}', STREAM).replace('{lot}', lot));
+  const readable = Object.keys(paths).filter((route) => paths[route].get && !route.includes('thumbnail'));
+  const ofRoom = ['lots', 'lots/{lot}', 'log', 'results.csv'].map((resource) => `/rooms/{stream}/-/${resource}`);
+  const routes = new Set([...readable, ...ofRoom, '/metrics'].flatMap(fill));
+  const got = new Map([['Bob’s feed', feeds.bob.text]]);
+  for (const route of [...routes].flatMap((route) => [route, `${route}?private=1`])) {
+    for (const [who, caller] of Object.entries({ bob, api: at(origin, { api: true, room: 'read' }) })) {
+      got.set(`${who}: ${route}`, (await caller.request('GET', route)).text);
+    }
+    got.set(`the relay’s machine: ${route}`, await (await fetch(far.url + route)).text());
+  }
+  got.set('the relay’s folder', filesBelow(far.data).join());
+  got.set('the rooms’ files', filesBelow(path.join(origin.data, 'rooms')).join());
+  got.set('the webhook', JSON.stringify(hooks.requests));
+  for (const node of [origin, near, far]) got.set(`${node.name}’s log`, node.program.log(Infinity));
+
+  const amounts = Object.values(SECRETS).flatMap((amount) => [String(amount), (amount / 100).toFixed(2)]);
+  const found = [...got].flatMap(([where, text]) => {
+    // The node that has checked a token may log its subject.
+    const hidden = [...amounts, ...PRIVATE.slice(0, /’s log|sessions/.test(where) ? 1 : 2)];
+    return hidden.filter((secret) => text.includes(secret)).map((secret) => `${secret} in ${where}`);
+  });
+  assert.deepEqual(found, []);
+  assert.ok(
+    [...got.values()].filter((text) => text.includes('"price":21000')).length > 20,
+    'the search has read the sale',
+  );
+  const forClerk = await clerk.must('GET', 'log?private=1');
+  for (const secret of [...Object.values(SECRETS), ...PRIVATE]) assert.ok(forClerk.includes(secret), secret);
+  assert.ok(feeds.ann.text.includes(SECRETS.maximum));
+});
+
+/** RFC 8785, for objects of texts and plain numbers. */
+const canonical = (value) =>
+  JSON.stringify(value, (_, one) =>
+    one?.constructor === Object ? Object.fromEntries(Object.entries(one).sort(([a], [b]) => (a < b ? -1 : 1))) : one,
+  );
+const sha256 = (value) => createHash('sha256').update(canonical(value)).digest('hex');
+
+test('the log and the receipts verify, by our command and by Node’s own cryptography', async () => {
+  const keys = await (await fetch(`${far.url}/rooms/-/keys`)).json();
+  const [forBidders, forClerk] = [(await bob.read('log')).text, await clerk.must('GET', 'log?private=1')];
+  assert.equal(verify(forBidders, { receipts, keys }).match(/signature is right/g).length, 3);
+  assert.match(verify(forClerk), /follows the rules: 3 lots/);
+  assert.throws(() => verify(forBidders, { receipts: { ...receipts[2], amount: 30_000 }, keys }), /`amount` differs/);
+  assert.equal((await at(far, { sub: 'guest', room: 'chat' }).read('log')).status, 403);
+
+  const entries = forClerk.trim().split('\n').map(JSON.parse);
+  for (const { hash, private: secret, ...members } of entries) {
+    assert.deepEqual([sha256(members), secret && sha256(secret)], [hash, members.sealed]);
+  }
+  const key = createPublicKey({ key: keys.keys[0], format: 'jwk' });
+  for (const { signature, seq } of receipts) {
+    const [header, payload, signed] = signature.split('.');
+    assert.ok(verifySignature(null, Buffer.from(`${header}.${payload}`), key, Buffer.from(signed, 'base64url')));
+    assert.deepEqual(JSON.parse(Buffer.from(payload, 'base64url')), { room: STREAM, seq, hash: entries[seq - 1].hash });
+  }
+});
+
+test('Python reads the results, and a lot’s clip plays', async () => {
+  const read = 'import csv, json, sys; print(json.dumps(list(csv.DictReader(sys.stdin))))';
+  const input = await at(origin, { room: 'clerk' }).must('GET', 'results.csv');
+  const rows = JSON.parse(execFileSync('python3', ['-c', read], { input }));
+  assert.deepEqual(
+    rows.map((row) => Object.values(row).slice(0, 9).join('|')),
+    ["1|'=Clock|sold|12|Ann Example|max|210.00|47.25|EUR", '2|Walnut desk|unsold||||||EUR', '3|Map|||||||EUR'],
+  );
+  assert.equal(rows[2].clip, '');
+  assert.ok(checksums(`-i ${rows[0].clip}&token=${ann.token}`).length > 10);
+});
+
+test('outside a sale, a lot may still be named like a sale’s path', async () => {
+  const operator = new Caller(origin.url, 'plain', { admin: true });
+  for (const lot of ['a/open', 'a/ask', 'a/bids/1']) await operator.must('PUT', `lots/${lot}`, { start: 5 });
+  await operator.must('POST', 'lots/a/bids/1/close', 'no JSON');
+  const { lots } = await origin.api('/api/v1/rooms/plain');
+  assert.deepEqual(
+    lots.map(({ lot, state }) => `${lot} ${state}`),
+    ['a/ask open', 'a/bids/1 closed', 'a/open open'],
+  );
+  assert.equal((await operator.api('PUT', `lots/${encodeURIComponent('7\u202e')}`, {})).status, 400);
+  const bidder = new Caller(origin.url, 'plain', { play: 'plain', room: 'bid', sub: 'ann' });
+  assert.equal((await bidder.send({ kind: 'bid', lot: 'a/open', amount: 0 })).reason, 'too-low');
+});

@@ -1,0 +1,91 @@
+// A sale's figures in `docs/performance.md`; started by `tests/run long sale`.
+import { execFile } from 'node:child_process';
+import fs from 'node:fs';
+import path from 'node:path';
+import { promisify } from 'node:util';
+import { launch, open } from '../e2e/lib/browser.mjs';
+import { BINARY, startCluster, startNode } from '../e2e/lib/node.mjs';
+import { Program } from '../e2e/lib/processes.mjs';
+import { SIZES } from '../e2e/lib/screens.mjs';
+import { send } from '../e2e/lib/services.mjs';
+import { OUT, percentile, until } from '../e2e/lib/wait.mjs';
+
+const LOADTEST = path.join(path.dirname(BINARY), 'headwater-loadtest');
+const REPORT = path.join(OUT, 'sale-bids.json');
+const ROUNDS = 3;
+const VISITS = 10;
+const env = { HEADWATER_ROOMS__GUESTS: 'load/**', HEADWATER_ROOMS__SUBJECT_RATE: '0', RUST_LOG: 'warn' };
+
+/** 200 bidders on three new origins, each on a lot of its own and without pause. */
+async function acceptedPerSecond(binary, more) {
+  const nodes = await startCluster('sale', 3, { env, binary });
+  try {
+    const servers = nodes.map(({ url }) => url).join();
+    const args = ['room', '--server', servers, '--bidders', '200', '--lots', '200', '--bid-rate', '0', ...more];
+    await promisify(execFile)(LOADTEST, [...args, '--json', REPORT]);
+    const { bids } = JSON.parse(fs.readFileSync(REPORT, 'utf8'));
+    return (bids.per_second * bids.accepted) / bids.latency.count;
+  } finally {
+    for (const node of nodes) await node.kill();
+  }
+}
+
+async function measureBids() {
+  const cases = [
+    ['the last release', process.env.E2E_RELEASED, []],
+    ['this build, with signatures', BINARY, []],
+    ['this build, in a sale', BINARY, ['--sale']],
+  ];
+  const rates = cases.map(() => []);
+  for (let round = 1; round <= ROUNDS; round += 1) {
+    for (const [index, [, binary, more]] of cases.entries()) rates[index].push(await acceptedPerSecond(binary, more));
+    console.log(`round ${round}: ${rates.map((all) => Math.round(all.at(-1))).join(', ')} accepted bids a second`);
+  }
+  const medians = rates.map((all) => percentile(all, 0.5));
+  for (const [index, [name]] of cases.entries()) {
+    console.log(
+      `${name}: ${Math.round(medians[index])} a second, ${(medians[index] / medians[0]).toFixed(2)} of the release's`,
+    );
+  }
+}
+
+/** From the request for the page until its button has the amount, with an empty cache. */
+async function readyAfter(browser, url) {
+  const page = await open(browser, 'sale-ready', 'about:blank', { viewport: SIZES.phone });
+  await page.goto(url, { waitUntil: 'commit' });
+  const isReady = () => /^Bid.*\d/s.test(document.querySelector('#bid')?.textContent.trim()) && performance.now();
+  const milliseconds = await (await page.waitForFunction(isReady, null, { polling: 10 })).jsonValue();
+  await page.context().close();
+  return milliseconds;
+}
+
+async function measurePage(name, times) {
+  const [node, browser] = [await startNode('sale-page', { env }), await launch()];
+  const api = '/api/v1/rooms/load/sale/-';
+  const description = 'A lot’s description of ordinary length. '.repeat(8);
+  const lots = Array.from({ length: 2_000 }, (_, index) => ({
+    lot: index + 1,
+    title: `Lot ${index + 1}`,
+    description,
+    ...times,
+  }));
+  await send(node, 'PUT', `${api}/sale`, { currency: 'EUR' });
+  await send(node, 'POST', `${api}/lots`, lots);
+  await send(node, 'POST', `${api}/lots/1000/open`);
+  const crowd = ['--stream', 'load/sale', '--listeners', '5000', '--chatters', '1', '--hold', '10m'];
+  const listeners = new Program('sale-listeners', LOADTEST, ['room', '--server', node.url, ...crowd]);
+  try {
+    await until('5,000 listeners are connected', () => listeners.log().includes('5000 listeners'), 300_000);
+    const all = [];
+    for (let visit = 0; visit < VISITS; visit += 1)
+      all.push(await readyAfter(browser, `${node.url}/rooms/load/sale/-/sale?name=${visit}`));
+    const [median, slowest] = [percentile(all, 0.5), Math.max(...all)].map(Math.round);
+    console.log(`a bidder's page, ${name} and 5,000 listeners: ready after ${median} ms, at most ${slowest} ms`);
+  } finally {
+    await Promise.all([listeners.kill(), browser.close(), node.kill()]);
+  }
+}
+
+await measureBids();
+await measurePage('2,000 lots', {});
+await measurePage('2,000 open lots of a timed sale', { opens_at: Date.now(), closes_at: Date.now() + 3_600_000 });
