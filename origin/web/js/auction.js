@@ -1,7 +1,7 @@
 // The auction page: the current lot with its price, countdown and bids.
 import { showChat } from './chat.js';
 import { isAccepted, joinRoom, money, nameOf, on } from './room-page.js';
-import { element, find, showNote, showPill } from './ui.js';
+import { element, find, setText, showNote, showPill } from './ui.js';
 
 /** @import { RoomMessage } from '../sdk/types.js' */
 
@@ -23,36 +23,34 @@ let bids = [];
 /** The button's bid, and the one before it. */
 let offer = { lot: '', amount: 0, since: 0, before: { lot: '', amount: 0 } };
 let isSending = false;
+/**
+ * The current lot of a sale that a clerk runs.
+ * @type {string | null}
+ */
+let onRostrum = null;
 
-/** The chosen lot while it is open; else the open one that closes first, the last one sold, or the next. */
+/** The chosen lot while it is open; else the open one that closes first, the clerk's, the last sold, or the next. */
 function currentLot() {
   /** @param {string} state */
   const all = (state) => [...lots.values()].filter((lot) => lot.state === state);
   const chosen = lots.get(chooser.value);
   if (chosen?.state === 'open') return chosen;
   const [open] = all('open').sort((a, b) => (a.closes_at ?? Infinity) - (b.closes_at ?? Infinity) || 0);
+  const called = onRostrum === null ? undefined : lots.get(onRostrum);
   const [closed] = all('closed').sort((a, b) => b.closes_at - a.closes_at);
   const [next] = all('waiting').sort((a, b) => a.opens_at - b.opens_at);
-  return open ?? (next && (!closed || room.time - closed.closes_at > CLOSING_MS) ? next : closed);
+  return open ?? called ?? (next && (!closed || room.time - closed.closes_at > CLOSING_MS) ? next : closed);
 }
 
 /** @param {RoomMessage} lot */
-function standing({ state, leader, lot }) {
+function standing({ state, outcome, leader, lot }) {
+  if (outcome === 'withdrawn') return 'Withdrawn';
   const isMine = leader !== null && leader === room.client.subject;
   if (state === 'closed') return leader === null ? 'Not sold' : `Sold to ${isMine ? 'you' : nameOf(leader)}`;
   if (leader === null) return 'No bids yet';
   if (isMine) return 'You lead';
   const wasOutbid = bids.some((bid) => bid.lot === lot && bid.subject === room.client.subject);
   return wasOutbid ? `Outbid by ${nameOf(leader)}` : `${nameOf(leader)} leads`;
-}
-
-/**
- * @param {string} selector
- * @param {string} text
- */
-function setText(selector, text) {
-  const target = find(selector);
-  if (target.textContent !== text) target.textContent = text;
 }
 
 /** @param {RoomMessage} current */
@@ -125,9 +123,11 @@ function showCountdown() {
     ':',
   );
   const isClosing = lot.state === 'open' && leftMs < CLOSING_MS;
-  if (lot.state === 'open')
+  if (lot.state === 'open' && lot.warning) showPill(find('#countdown'), 'Fair warning', 'bad');
+  else if (lot.state === 'open')
     showPill(find('#countdown'), end === null ? 'Open' : `Closes in ${left}`, isClosing ? 'bad' : 'good');
-  else showPill(find('#countdown'), lot.state === 'waiting' ? `Opens in ${left}` : 'Closed');
+  else if (lot.state === 'waiting') showPill(find('#countdown'), end === null ? 'Not open yet' : `Opens in ${left}`);
+  else showPill(find('#countdown'), 'Closed');
   find('#closing').style.width = isClosing ? `${(100 * leftMs) / CLOSING_MS}%` : '0';
 }
 
@@ -138,8 +138,18 @@ on(room, 'lot', (lot) => {
 on(room, 'bid', (bid) => {
   bids = [...bids.slice(-200), bid];
 });
+on(room, 'retraction', (retraction) => {
+  bids = bids.filter(({ seq }) => !retraction.bids.includes(seq));
+  showLot();
+});
+on(room, 'sale', ({ current }) => {
+  onRostrum = current;
+  showLot();
+});
 on(room, 'reset', () => {
   bids = [];
+  // A sale sends only its open lots again.
+  lots.clear();
 });
 on(room, 'state', showLot);
 on(room, 'synced', showLot);

@@ -11,7 +11,7 @@ const REACTIONS = { '❤️': 'Love', '😂': 'Laughter', '😮': 'Surprise', '�
 const RISING = { each: 5, max: 40 };
 
 /** A name for rooms that take guests. It lasts as long as the tab. */
-function guestName() {
+export function guestName() {
   const fresh = `Guest ${1000 + Math.floor(Math.random() * 9000)}`;
   try {
     return (sessionStorage.guest ??= fresh);
@@ -22,15 +22,24 @@ function guestName() {
 }
 
 /**
+ * Puts a player into the page's `#screen`.
+ * @param {Record<string, string | null>} attributes
+ */
+export function addPlayer(attributes) {
+  const player = /** @type {HeadwaterPlayer} */ (document.createElement('headwater-player'));
+  for (const [name, value] of Object.entries(attributes)) if (value !== null) player.setAttribute(name, value);
+  find('#screen').prepend(player);
+  return player;
+}
+
+/**
  * Starts the page's player and joins its room.
  * @param {'auction' | 'watch'} page
  */
 export function joinRoom(page) {
   const [stream, query] = [streamOfPage(`examples/${page}`), new URLSearchParams(window.location.search)];
   const attributes = playerAttributes(stream, query);
-  const player = /** @type {HeadwaterPlayer} */ (document.createElement('headwater-player'));
-  for (const [name, value] of Object.entries(attributes)) if (value !== null) player.setAttribute(name, value);
-  find('#screen').prepend(player);
+  const player = addPlayer(attributes);
   const { src, token, servers } = attributes;
   const room = new Room({ src, token, servers: servers?.split(','), player, name: query.get('name') ?? guestName() });
   document.title = `${stream} · ${document.title}`;

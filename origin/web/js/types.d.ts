@@ -1,5 +1,5 @@
 // Types shared by the pages' JSDoc. This file is neither embedded nor served.
-import type { ClusterNode } from '../sdk/types.js';
+import type { BidSource, ClusterNode, Lot } from '../sdk/types.js';
 
 // The JSON API: only the fields that the pages read. `/api/v1/openapi.json` has them all.
 
@@ -107,6 +107,35 @@ export type SettingsFields = HTMLFormControlsCollection & { source: RadioNodeLis
     'facing' | 'codec' | 'size' | 'fps' | 'bitrate' | 'layers' | 'audio',
     HTMLSelectElement
   >;
+
+/** A maximum in the clerk's book. */
+export interface Maximum {
+  seq: number;
+  subject: string;
+  name: string | null;
+  amount: number;
+  has_bid: boolean;
+}
+
+/** A lot with what only a clerk may know. */
+export interface ClerkLot extends Lot {
+  reserve: number | null;
+  /** The leader's. */
+  name: string | null;
+  /** Strongest first. */
+  maximums: Maximum[];
+  /** The standing bids, newest first. */
+  history: { seq: number; subject: string | null; amount: number; source: BidSource }[];
+  premium: number | null;
+  clip: string | null;
+}
+
+/** What is wrong in a catalogue file. */
+export interface ImportError {
+  row: number | null;
+  column: string | null;
+  detail: string;
+}
 
 declare global {
   interface Window {

@@ -38,6 +38,16 @@ export function element(name, attributes = {}, ...children) {
   return created;
 }
 
+/**
+ * Leaves equal text alone, which a screen reader would announce again.
+ * @param {string} selector
+ * @param {string} text
+ */
+export function setText(selector, text) {
+  const target = find(selector);
+  if (target.textContent !== text) target.textContent = text;
+}
+
 /** @param {number | null} [bits] per second */
 export function bitrate(bits) {
   if (!isNumber(bits)) return '–';

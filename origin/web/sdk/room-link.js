@@ -56,6 +56,10 @@ export class RoomLink {
     return this.#status.time();
   }
 
+  get node() {
+    return this.#route?.server.url ?? null;
+  }
+
   /** @param {string | null} token */
   set token(token) {
     if (token !== this.#options.token) this.#socket?.close();

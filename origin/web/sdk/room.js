@@ -6,7 +6,7 @@ import { RoomLink } from './room-link.js';
 /** @import { Receipt, RoomMessage, RoomOptions, RoomState } from './types.js' */
 
 /** Kinds that do not wait for the video: bidders need the current price. */
-const IMMEDIATE = ['lot', 'bid', 'slow-mode'];
+const IMMEDIATE = ['lot', 'bid', 'sale', 'standing', 'retraction', 'book', 'slow-mode'];
 
 /**
  * Events, each with its `detail`: one per kind of message (`lot`, `bid`, `chat`, …), `message` for all of
@@ -54,6 +54,16 @@ export class Room extends EventTarget {
     return this.#link.time;
   }
 
+  /** The base URL of the node in use, for HTTP requests that follow the room. Null until it starts to connect. */
+  get node() {
+    return this.#link.node;
+  }
+
+  /** Finds out soon whether that node is still there, and moves to another if not. */
+  check() {
+    this.#link.check();
+  }
+
   /**
    * The room connects again with it, also if it was refused.
    * @param {string | null} token
@@ -71,6 +81,15 @@ export class Room extends EventTarget {
    */
   bid(lot, amount) {
     return this.send({ kind: 'bid', lot, amount, shown: this.#options.player?.mediaTime });
+  }
+
+  /**
+   * Leaves a maximum, up to which the house bids for this client. The receipt has the amount as it was rounded down.
+   * @param {string} lot an open or a waiting lot of a sale
+   * @param {number} amount in minor units
+   */
+  maxBid(lot, amount) {
+    return this.send({ kind: 'max-bid', lot, amount });
   }
 
   /**

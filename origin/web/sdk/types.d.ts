@@ -183,7 +183,7 @@ export interface RoomOptions {
   servers?: string[];
   /** A `Player` or `<headwater-player>` whose video the messages wait for. */
   player?: EventTarget & { state: PlayerState; mediaTime: number | null };
-  /** The kinds that do not wait; by default `lot`, `bid` and `slow-mode`. */
+  /** The kinds that do not wait; by default `lot`, `bid`, `sale`, `standing`, `retraction`, `book` and `slow-mode`. */
   immediate?: string[];
 }
 
@@ -202,6 +202,79 @@ export interface Receipt extends RoomMessage {
   accepted: boolean;
   reason?: string;
   detail?: string;
+  /** An accepted bid's or vote's place in the log. */
+  seq?: number;
+  hash?: string;
+  /** A compact JWS over `room`, `seq` and `hash`. */
+  signature?: string;
+}
+
+/** A `sale` message: the terms, and where the sale is. Amounts are minor units. */
+export interface Sale {
+  title: string | null;
+  currency: string;
+  /** The currency's number of decimals. */
+  decimals: number;
+  increments: { from: number; step: number }[];
+  /** In milliseconds. */
+  extend_by: number | null;
+  /** Each percentage applies to the part of the hammer price in its band. */
+  premium: { from: number; percent: number }[];
+  /** It stays on a lot after its hammer. */
+  current: string | null;
+  /** The number of lots. */
+  lots: number;
+  /** Changes when the catalogue must be fetched again. */
+  catalogue: number;
+}
+
+export type BidSource = 'online' | 'floor' | 'phone' | 'max';
+
+/** A lot of a sale, in a `lot` message or in the catalogue. */
+export interface Lot {
+  lot: string;
+  title: string;
+  description: string | null;
+  image: string | null;
+  estimate_low: number | null;
+  estimate_high: number | null;
+  start: number;
+  opens_at: number | null;
+  closes_at: number | null;
+  state: 'waiting' | 'open' | 'closed';
+  outcome: 'sold' | 'unsold' | 'withdrawn' | null;
+  /** `start` until there is a bid. */
+  price: number;
+  /** A paddle, or `floor` for an unnamed bidder in the saleroom. */
+  leader: string | null;
+  source: BidSource | null;
+  /** The leading bid's `seq`. */
+  bid: number | null;
+  bids: number;
+  minimum: number;
+  increment: number;
+  reserve_met: boolean;
+  warning: boolean;
+  currency: string;
+  extend_by: number | null;
+  /** Of two versions of a lot, the higher is newer. */
+  revision: number;
+}
+
+/** A `standing` message: this client's part in a lot. */
+export interface Standing {
+  lot: string;
+  leading: boolean;
+  max: number | null;
+  won: boolean;
+}
+
+/** A `retraction` message. */
+export interface Retraction {
+  seq: number;
+  lot: string;
+  /** The `seq` of each bid that no longer stands. */
+  bids: number[];
 }
 
 declare global {

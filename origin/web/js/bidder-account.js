@@ -1,0 +1,99 @@
+// "My bids": the lots that a bidder has won, those still in play, and the receipts.
+import { formatAmount, premiumOn } from './amounts.js';
+import { PAGE_SIZE, bidderRow } from './bidder-catalogue.js';
+import { offerFile, saveFile } from './download.js';
+import { LotList } from './lot-list.js';
+import { dateText } from './lot-text.js';
+import { onClickOf, patch } from './patch.js';
+import { element, find, setText, showNote, showStats } from './ui.js';
+
+/** @import { Room } from '../sdk/headwater.js' */
+/** @import { Lot, Receipt, Sale } from '../sdk/types.js' */
+/** @import { Bids } from './bidder-bids.js' */
+/** @import { SaleState } from './sale-state.js' */
+
+/** The download has all of them. */
+const RECEIPTS_SHOWN = 50;
+
+/** @param {unknown} value */
+const jsonFile = (value) => new Blob([`${JSON.stringify(value, null, 2)}\n`], { type: 'application/json' });
+
+/**
+ * @param {Lot[]} won
+ * @param {Sale} terms
+ */
+function showTotals(won, terms) {
+  const hammer = won.reduce((sum, { price }) => sum + price, 0);
+  const premium = won.reduce((sum, { price }) => sum + premiumOn(price, terms), 0);
+  find('#totals').hidden = won.length === 0;
+  showStats(find('#totals'), [
+    ['Hammer', formatAmount(hammer, terms)],
+    ['Buyer’s premium', formatAmount(premium, terms)],
+    ['Total', formatAmount(hammer + premium, terms)],
+  ]);
+}
+
+/**
+ * @param {Receipt} receipt
+ * @param {Sale} terms
+ */
+function receiptRow(receipt, terms) {
+  const { lot, amount, time, hash, seq } = receipt;
+  const what = element('span', {}, `Lot ${lot}: ${formatAmount(amount, terms)}`);
+  what.append(element('small', {}, `No. ${seq} · ${dateText(time)}`));
+  const attributes = { type: 'button', class: 'small', 'data-receipt': hash, 'aria-label': `Save receipt ${seq}` };
+  return element('li', { 'data-id': hash }, what, element('button', attributes, 'Save'));
+}
+
+/**
+ * @param {Room} room
+ * @param {SaleState} sale
+ * @param {Bids} bids
+ * @param {string} stream
+ */
+export function showAccount(room, sale, bids, stream) {
+  const receipts = () => bids.receipts?.all ?? [];
+  /** @param {(string | null)[]} positions */
+  const lotsIn = (...positions) => sale.lots.filter((lot) => positions.includes(bids.positionIn(lot)));
+  /** @param {Lot} lot */
+  const row = (lot) => bidderRow(lot, room, /** @type {Sale} */ (sale.terms), bids);
+  const interests = new LotList(find('#interests'), {
+    pageSize: PAGE_SIZE,
+    lots: () => lotsIn('leading', 'outbid', 'waiting'),
+    row,
+    whenEmpty: () => 'None on the lots to come.',
+  });
+
+  sale.watch(() => {
+    const { terms } = sale;
+    const outbid = lotsIn('outbid').length;
+    find('#outbid-count').hidden = outbid === 0;
+    setText('#outbid-count', `${outbid} outbid`);
+    if (!terms || find('#account').hidden) return;
+    const won = lotsIn('won');
+    patch(find('#won'), won.map(row));
+    showTotals(won, terms);
+    interests.show();
+    const newest = receipts().slice(-RECEIPTS_SHOWN).reverse();
+    patch(
+      find('#receipts'),
+      newest.map((receipt) => receiptRow(receipt, terms)),
+    );
+    find('#save-receipts', HTMLButtonElement).disabled = newest.length === 0;
+    find('#remove-receipts').hidden = newest.length === 0;
+    find('#save-log', HTMLButtonElement).disabled = !bids.mayBid;
+    if (bids.receipts?.areStored === false) {
+      showNote(find('#save-note'), 'This browser does not keep receipts: download them before you leave.', 'warn');
+    }
+  });
+
+  offerFile('#save-receipts', `${stream}-receipts.json`, () => jsonFile(receipts()));
+  find('#remove-receipts').addEventListener('click', () => {
+    if (window.confirm('Receipts cannot be fetched again. Remove them?')) bids.receipts?.clear();
+    sale.repaint();
+  });
+  onClickOf(find('#receipts'), 'receipt', (hash) => {
+    const receipt = receipts().find((one) => one.hash === hash);
+    if (receipt) saveFile(`${stream}-receipt-${receipt.seq}.json`, jsonFile(receipt));
+  });
+}

@@ -1,0 +1,127 @@
+// A bidder's own part in a sale: sends bids and maximums, and knows where they stand.
+import { Receipts } from './receipts.js';
+import { on } from './room-page.js';
+import { sentence } from './room-requests.js';
+
+/** @import { Room } from '../sdk/headwater.js' */
+/** @import { Lot, Receipt, Standing } from '../sdk/types.js' */
+
+/** A standing that a new connection has not repeated by then has ended. */
+const STANDINGS_DUE_MS = 5000;
+
+/** @type {Partial<Record<string, string>>} */
+const REFUSALS = {
+  closed: 'Too late: the lot is closed.',
+  'not-open': 'The lot is not open yet.',
+  'already-leading': 'Your bid already leads.',
+  'over-limit': 'That would exceed your bidding limit. The auction house can raise it.',
+  'too-many': 'Too many bids at once. Try again in a moment.',
+};
+
+export class Bids {
+  /** @type {Receipts | null} */
+  receipts = null;
+  /** @type {Map<string, Standing>} */
+  #standings = new Map();
+  /** Lots on which the clerk has taken back this bidder's last bid. */
+  #retracted = new Set();
+  #expiry = 0;
+  #room;
+  #onChange;
+
+  /**
+   * @param {Room} room
+   * @param {string} stream
+   * @param {() => void} onChange
+   */
+  constructor(room, stream, onChange) {
+    this.#room = room;
+    this.#onChange = onChange;
+    on(room, 'standing', (message) => {
+      this.#standings.set(message.lot, /** @type {any} */ (message));
+      onChange();
+    });
+    on(room, 'retraction', ({ lot, bids }) => {
+      const last = this.receipts?.all.findLast((receipt) => receipt.lot === lot);
+      if (last && bids.includes(last.seq)) this.#retracted.add(lot);
+      onChange();
+    });
+    on(room, 'reset', () => this.#standings.clear());
+    on(room, 'state', () => {
+      clearTimeout(this.#expiry);
+      if (room.state !== 'open') return;
+      if (room.client.subject) this.receipts ??= new Receipts(stream, room.client.subject);
+      this.#expireStandings();
+    });
+    window.addEventListener('storage', () => {
+      this.receipts?.load();
+      onChange();
+    });
+  }
+
+  get mayBid() {
+    return this.#room.client.rights.includes('bid');
+  }
+
+  /** @param {Lot} lot */
+  maxOf({ lot }) {
+    return this.#standings.get(lot)?.max ?? null;
+  }
+
+  /**
+   * Who leads is read from the lot, so that it never disagrees with the price beside it.
+   * @param {Lot} lot
+   * @returns {'won' | 'lost' | 'leading' | 'retracted' | 'outbid' | 'waiting' | null}
+   */
+  positionIn(lot) {
+    if (lot.leader !== null && lot.leader === this.#room.client.subject) {
+      return lot.state === 'closed' ? 'won' : 'leading';
+    }
+    if (lot.state === 'open' && this.#retracted.has(lot.lot)) return 'retracted';
+    if (!this.#standings.has(lot.lot)) return null;
+    if (lot.state === 'closed') return 'lost';
+    if (lot.state === 'open' && lot.leader !== null) return 'outbid';
+    return this.maxOf(lot) === null ? null : 'waiting';
+  }
+
+  /**
+   * Throws a refusal, worded for the bidder.
+   * @param {string} lot
+   * @param {number} amount
+   */
+  bid(lot, amount) {
+    return this.#keep(this.#room.bid(lot, amount), { ...REFUSALS, 'too-low': 'Another bid came first.' });
+  }
+
+  /**
+   * Throws a refusal, worded for the bidder.
+   * @param {string} lot
+   * @param {number} amount
+   */
+  leaveMax(lot, amount) {
+    return this.#keep(this.#room.maxBid(lot, amount), REFUSALS);
+  }
+
+  /**
+   * @param {Promise<Receipt>} sending
+   * @param {Partial<Record<string, string>>} wording
+   */
+  async #keep(sending, wording) {
+    const receipt = await sending;
+    if (!receipt.accepted) throw new Error(wording[receipt.reason ?? ''] ?? sentence(receipt.detail ?? 'not accepted'));
+    this.receipts?.add(receipt);
+    this.#retracted.delete(receipt.lot);
+    this.#onChange();
+    return receipt;
+  }
+
+  /** The old standings stay meanwhile, so that a change of node does not flicker. */
+  #expireStandings() {
+    const old = [...this.#standings.values()];
+    this.#expiry = setTimeout(() => {
+      for (const standing of old)
+        if (this.#standings.get(standing.lot) === standing) this.#standings.delete(standing.lot);
+      this.#onChange();
+    }, STANDINGS_DUE_MS);
+  }
+}

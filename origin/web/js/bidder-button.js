@@ -1,0 +1,68 @@
+// The bid button. It bids only the amount that it showed when it was touched.
+import { ReadingTime, onPress } from './press.js';
+import { sentenceOf } from './room-requests.js';
+import { find, setText, showNote } from './ui.js';
+
+/** @typedef {{lot: string, amount: number}} Offer */
+
+/** A finger that lands this soon after a change was aimed at the amount before it. */
+const READING_MS = 400;
+
+export class BidButton {
+  /** @type {Offer | null} */
+  #offer = null;
+  #label = '';
+  #isSending = false;
+  #button = find('#bid');
+  #note = find('#bid-note');
+  #reading = new ReadingTime(READING_MS, () => this.#paint());
+  #send;
+
+  /** @param {(offer: Offer) => Promise<unknown>} send */
+  constructor(send) {
+    this.#send = send;
+    onPress(
+      this.#button,
+      ({ timeStamp }) => ({ offer: this.#isSending ? null : this.#offer, isRead: this.#reading.isOver(timeStamp) }),
+      ({ offer, isRead }) => {
+        if (!offer || this.#isSending) return;
+        if (isRead) this.#bid(offer);
+        else
+          showNote(this.#note, 'The amount has just changed, so you have not bid. Check it and press again.', 'warn');
+      },
+    );
+  }
+
+  /**
+   * @param {string} label
+   * @param {Offer | null} offer null while there is nothing to bid
+   */
+  show(label, offer) {
+    this.#label = label;
+    this.#offer = offer;
+    this.#reading.show(JSON.stringify(offer));
+    this.#paint();
+  }
+
+  #paint() {
+    setText('#bid', this.#label);
+    const state = this.#offer ? (this.#reading.isOver() ? 'ready' : 'new') : 'off';
+    this.#button.dataset.state = this.#isSending && this.#offer ? 'sending' : state;
+    // Not `disabled`, which would take the keyboard's focus away.
+    this.#button.ariaDisabled = String(this.#button.dataset.state !== 'ready');
+  }
+
+  /** @param {Offer} offer */
+  async #bid(offer) {
+    showNote(this.#note, '');
+    this.#isSending = true;
+    this.#paint();
+    try {
+      await this.#send(offer);
+    } catch (error) {
+      showNote(this.#note, sentenceOf(error));
+    }
+    this.#isSending = false;
+    this.#paint();
+  }
+}

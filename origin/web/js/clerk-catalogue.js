@@ -1,0 +1,36 @@
+// The table of all lots, with their reserves and strongest maximums.
+import { LotList } from './lot-list.js';
+import { OUTCOMES, rangeText, scheduleText } from './lot-text.js';
+import { amountCell, cell, figureCell, lotTableRow } from './table.js';
+import { find } from './ui.js';
+
+/** @import { Lot, Sale } from '../sdk/types.js' */
+/** @import { Book } from './clerk-book.js' */
+
+const PAGE_SIZE = 50;
+
+/** @param {Lot} lot */
+function stateText(lot) {
+  if (lot.outcome) return OUTCOMES[lot.outcome];
+  return scheduleText(lot) || (lot.state === 'open' ? 'Open' : 'Waiting');
+}
+
+/** @param {Book} book */
+export function showCatalogue(book) {
+  const { sale } = book;
+  const list = new LotList(find('#catalogue'), {
+    pageSize: PAGE_SIZE,
+    lots: () => sale.lots,
+    whenEmpty: () => 'No lots yet.',
+    row(lot) {
+      const [secrets, terms] = [book.secretsOf(lot), /** @type {Sale} */ (sale.terms)];
+      const amounts = [lot.start, secrets?.reserve, secrets?.maximums[0]?.amount];
+      const cells = amounts.map((amount) => amountCell(amount, terms));
+      return lotTableRow(lot, figureCell(rangeText(lot, terms)), ...cells, cell(stateText(lot)));
+    },
+  });
+  sale.watch(() => {
+    find('#add-lot', HTMLButtonElement).disabled = !sale.terms;
+    list.show();
+  });
+}

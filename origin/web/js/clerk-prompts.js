@@ -1,0 +1,51 @@
+// The actions that need more than a key: another ask, a commission bid, and a lot out of order.
+import { fieldAmount, formatAmount, requireAmount, roundDown } from './amounts.js';
+import { FormDialog } from './form-dialog.js';
+import { bidderText } from './lot-text.js';
+
+/** @import { Actions } from './clerk-actions.js' */
+/** @import { Seen } from './clerk-desk.js' */
+/** @import { SaleState } from './sale-state.js' */
+
+/**
+ * @param {SaleState} sale
+ * @param {Actions} actions
+ * @returns {Record<'ask' | 'commission' | 'go', (seen: Seen) => void>}
+ */
+export function startPrompts(sale, actions) {
+  const [ask, commission, go] = ['#ask-dialog', '#commission-dialog', '#go-dialog'].map((id) => new FormDialog(id));
+
+  /**
+   * `10a` finds lot 10A.
+   * @param {string} typed
+   */
+  const lotNamed = (typed) => {
+    const found = sale.lot(typed) ?? sale.lots.find(({ lot }) => lot.toLowerCase() === typed.toLowerCase());
+    if (!found) throw new Error(`The catalogue has no lot “${typed}”.`);
+    return found.lot;
+  };
+
+  return {
+    ask({ lot, terms }) {
+      ask.open({ amount: fieldAmount(lot.minimum, terms) }, 'amount', async () => {
+        const amount = requireAmount(ask.value('amount'), terms);
+        await actions.ask(lot, amount);
+        actions.report(`Asking ${formatAmount(amount, terms)}.`);
+      });
+    },
+    commission({ lot, terms }) {
+      const suggested = lot.state === 'closed' ? sale.waiting.at(0) : lot;
+      commission.open({ lot: suggested?.lot ?? '', subject: '', amount: '' }, 'lot', async () => {
+        const [name, subject] = [lotNamed(commission.value('lot')), commission.value('subject')];
+        const amount = requireAmount(commission.value('amount'), terms);
+        await actions.commission(name, subject, amount);
+        actions.report(
+          `${bidderText(subject)} bids up to ${formatAmount(roundDown(amount, terms), terms)} on lot ${name}.`,
+        );
+      });
+    },
+    go() {
+      go.open({ lot: '' }, 'lot', async () => actions.report(await actions.open(lotNamed(go.value('lot')))));
+    },
+  };
+}

@@ -1,0 +1,66 @@
+// The clerk's console.
+import { keepScreenOn } from './awake.js';
+import { Actions } from './clerk-actions.js';
+import { announceBids } from './clerk-alert.js';
+import { ClerkApi } from './clerk-api.js';
+import { Book } from './clerk-book.js';
+import { showCatalogue } from './clerk-catalogue.js';
+import { Desk } from './clerk-desk.js';
+import { startEditor } from './clerk-editor.js';
+import { startImport } from './clerk-import.js';
+import { startKeys } from './clerk-keys.js';
+import { showLists } from './clerk-lists.js';
+import { startPrompts } from './clerk-prompts.js';
+import { showResults } from './clerk-results.js';
+import { startTerms } from './clerk-terms.js';
+import { onClickOf } from './patch.js';
+import { joinSale } from './sale-page.js';
+import { startTabs } from './tabs.js';
+import { find } from './ui.js';
+
+const WAKE_EVERY_MS = 5000;
+
+const { room, stream, token } = joinSale('clerk');
+const api = new ClerkApi(room, stream, token);
+const book = new Book(room, api);
+const { sale } = book;
+const desk = new Desk(room, book);
+const actions = new Actions(api, book, desk);
+const prompts = startPrompts(sale, actions);
+const edit = startEditor(api, book);
+
+showLists(room, book, desk);
+announceBids(room);
+startTerms(api, sale);
+startImport(api, sale);
+showCatalogue(book);
+showResults(room, api, book, { stream, token });
+
+startKeys(desk, {
+  f: (seen) => actions.bid(seen, 'floor'),
+  t: (seen) => actions.bid(seen, 'phone'),
+  w: (seen) => actions.warn(seen),
+  h: (seen) => actions.hammer(seen),
+  p: (seen) => actions.pass(seen),
+  u: (seen) => actions.undo(seen),
+  n: (seen) => actions.next(seen),
+  enter: (seen) => actions.nameBuyer(seen),
+  a: prompts.ask,
+  c: prompts.commission,
+  g: prompts.go,
+  r: ({ lot }) => edit(lot.lot, 'reserve'),
+  e: ({ lot }) => edit(lot.lot, 'title'),
+  '?': () => find('#help-dialog', HTMLDialogElement).showModal(),
+});
+onClickOf(document.body, 'lot', (name, { dataset }) => edit(name, dataset.field ?? 'title'));
+onClickOf(document.body, 'close', (_, button) => button.closest('dialog')?.close());
+onClickOf(find('#book'), 'remove', (seq, { dataset }) => actions.removeMax(dataset.of ?? '', seq));
+find('#add-lot').addEventListener('click', () => edit(null, 'lot'));
+
+const selectTab = startTabs(() => sale.repaint());
+let isFirstPaint = true;
+sale.watch(() => {
+  if (isFirstPaint && !sale.terms?.lots) selectTab('setup');
+  isFirstPaint = false;
+});
+setInterval(() => keepScreenOn(sale.current !== undefined), WAKE_EVERY_MS);

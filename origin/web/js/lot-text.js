@@ -1,0 +1,98 @@
+// How the pages of a sale word a lot: its estimate, its bidder and its state.
+import { formatAmount } from './amounts.js';
+import { nameOf } from './room-page.js';
+
+/** @import { Lot, Sale } from '../sdk/types.js' */
+/** @import { Tone } from './ui.js' */
+
+/** The `leader` of a lot whose bidder in the saleroom has no paddle yet. */
+export const UNNAMED = 'floor';
+export const SOURCES = { online: 'Internet', floor: 'Floor', phone: 'Telephone', max: 'Maximum' };
+export const OUTCOMES = { sold: 'Sold', unsold: 'Not sold', withdrawn: 'Withdrawn' };
+/** The last stretch of a timed lot. */
+const CLOSING_MS = 30_000;
+const DAY_S = 86_400;
+
+const DATE = new Intl.DateTimeFormat(undefined, { day: 'numeric', month: 'short', hour: 'numeric', minute: '2-digit' });
+
+/** @param {number} time */
+export const dateText = (time) => DATE.format(time);
+
+/**
+ * `1 lot`, `2 lots`.
+ * @param {number} count
+ * @param {string} noun
+ */
+export const counted = (count, noun) => `${count.toLocaleString()} ${noun}${count === 1 ? '' : 's'}`;
+
+/** @param {unknown[]} parts those that are empty are left out */
+export const joined = (...parts) => parts.filter(Boolean).join(' · ');
+
+/**
+ * `Paddle 12`, or a guest's name; empty for an unnamed bidder.
+ * @param {string | null} subject
+ */
+export function bidderText(subject) {
+  if (subject === null || subject === UNNAMED) return '';
+  return /^[A-Z]?\d/.test(subject) ? `Paddle ${subject}` : nameOf(subject);
+}
+
+/**
+ * `Internet · Paddle 12`.
+ * @param {Lot} lot
+ */
+export const leaderText = ({ source, leader }) => joined(source && SOURCES[source], bidderText(leader));
+
+/**
+ * `€200–€300`; empty without an estimate.
+ * @param {Pick<Lot, 'estimate_low' | 'estimate_high'>} lot
+ * @param {Sale} terms
+ */
+export function rangeText({ estimate_low: low, estimate_high: high }, terms) {
+  const amounts = [...new Set([low, high])].filter((amount) => typeof amount === 'number');
+  return amounts.map((amount) => formatAmount(amount, terms)).join('–');
+}
+
+/**
+ * @param {Lot} lot
+ * @param {Sale} terms
+ */
+export function estimateText(lot, terms) {
+  const range = rangeText(lot, terms);
+  return range && `Estimate ${range}`;
+}
+
+/**
+ * When a timed lot opens or closes next; empty for others.
+ * @param {Lot} lot
+ */
+export function scheduleText({ state, opens_at: opensAt, closes_at: closesAt }) {
+  if (state === 'waiting' && opensAt) return `Opens ${dateText(opensAt)}`;
+  return state !== 'closed' && closesAt ? `Closes ${dateText(closesAt)}` : '';
+}
+
+/**
+ * `0:07`, `1:02:03` or `3 days`.
+ * @param {number} leftMs
+ */
+function countdownText(leftMs) {
+  const seconds = Math.ceil(Math.max(leftMs, 0) / 1000);
+  if (seconds >= 2 * DAY_S) return `${Math.floor(seconds / DAY_S)} days`;
+  const [hours, minutes] = [Math.floor(seconds / 3600), Math.floor(seconds / 60) % 60];
+  const [first, ...rest] = [...(hours ? [hours] : []), minutes, seconds % 60];
+  return [first, ...rest.map((part) => String(part).padStart(2, '0'))].join(':');
+}
+
+/**
+ * The text and the tone of a lot's pill.
+ * @param {Lot} lot
+ * @param {number} now by the room's clock
+ * @returns {[string, Tone]}
+ */
+export function statePill({ state, outcome, warning, opens_at: opensAt, closes_at: closesAt }, now) {
+  if (state === 'closed') return [OUTCOMES[outcome ?? 'unsold'], ''];
+  if (state === 'waiting') return [opensAt ? `Opens in ${countdownText(opensAt - now)}` : 'Not open yet', ''];
+  if (warning) return ['Fair warning', 'warn'];
+  if (!closesAt) return ['Open', 'good'];
+  return [`Closes in ${countdownText(closesAt - now)}`, closesAt - now < CLOSING_MS ? 'warn' : 'good'];
+}

@@ -1,0 +1,100 @@
+// What the three pages of a sale share: the room, its connection, and what a listener may fetch.
+import { Room } from '/sdk/headwater.js';
+import { playerAttributes } from './address.js';
+import { bidderText } from './lot-text.js';
+import { addPlayer, guestName, on } from './room-page.js';
+import { fetchBody, parseJson } from './room-requests.js';
+import { find, setText, showNote, showPill } from './ui.js';
+
+/** @import { Lot } from '../sdk/types.js' */
+/** @import { LotSource } from './sale-state.js' */
+
+/** These pages show nothing that waits for the video. */
+const IMMEDIATE = ['sale', 'lot', 'bid', 'retraction', 'standing', 'book', 'synced'];
+const LOTS_PER_REQUEST = 500;
+
+/**
+ * Joins the room of the page `/rooms/STREAM/-/PAGE`, and starts its player.
+ * @param {'clerk' | 'sale' | 'board'} page
+ */
+export function joinSale(page) {
+  const { pathname, search } = window.location;
+  const stream = decodeURI(pathname.slice('/rooms/'.length, pathname.lastIndexOf('/-/')));
+  const query = new URLSearchParams(search);
+  // The clerk sits within earshot of the microphone.
+  if (page === 'clerk' && !query.has('muted')) query.set('muted', '1');
+  const attributes = playerAttributes(stream, query);
+  const player = page === 'board' ? undefined : addPlayer(attributes);
+  const { src, token, servers } = attributes;
+  const name = query.get('name') ?? (page === 'sale' && !token ? guestName() : null);
+  const room = new Room({ src, token, name, player, servers: servers?.split(','), immediate: IMMEDIATE });
+  // For tests and for debugging in the console.
+  window.headwater = { page, stream, players: player ? [{ element: player }] : [], room };
+  showConnection(room, page === 'sale');
+  showTitle(room);
+
+  /**
+   * Fetches a path below the room's own, as its listener.
+   * @param {string} path
+   * @param {Record<string, string>} parameters
+   */
+  const fetchAsListener = (path, parameters = {}) => {
+    const all = new URLSearchParams({ ...parameters, ...(token && { token }), ...(name && { name }) });
+    return fetchBody(room, `/rooms/${stream}/-/${path}?${all}`);
+  };
+  return { room, stream, token, fetchAsListener };
+}
+
+/**
+ * The lots as every listener may see them.
+ * @param {ReturnType<typeof joinSale>['fetchAsListener']} fetchAsListener
+ * @returns {LotSource}
+ */
+export function publicLots(fetchAsListener) {
+  return {
+    one: async (name) => parseJson(await fetchAsListener(`lots/${encodeURIComponent(name)}`)),
+    async all() {
+      /** @type {Lot[]} */
+      const lots = [];
+      /** @type {string | null} */
+      let after = null;
+      do {
+        const body = await fetchAsListener('lots', { limit: String(LOTS_PER_REQUEST), ...(after && { after }) });
+        /** @type {{lots: Lot[], next: string | null}} */
+        const page = await parseJson(body);
+        lots.push(...page.lots);
+        after = page.next;
+      } while (after);
+      return lots;
+    },
+  };
+}
+
+/**
+ * @param {Room} room
+ * @param {boolean} showsPaddle
+ */
+function showConnection(room, showsPaddle) {
+  const [pill, problem] = [find('#connection'), find('#problem')];
+  on(room, 'error', ({ message }) => showNote(problem, message));
+  on(room, 'state', () => {
+    document.body.dataset.connection = room.state;
+    if (room.state === 'open') {
+      showNote(problem, '');
+      showPill(pill, (showsPaddle && bidderText(room.client.subject)) || 'Connected', 'good');
+    } else if (room.state === 'failed') {
+      showPill(pill, 'Not connected', 'bad');
+    } else {
+      showPill(pill, 'Reconnecting', 'busy');
+    }
+  });
+}
+
+/** @param {Room} room */
+function showTitle(room) {
+  const pageTitle = document.title;
+  on(room, 'sale', ({ title }) => {
+    setText('#sale-title', title || pageTitle);
+    document.title = title ? `${title} · ${pageTitle}` : pageTitle;
+  });
+}
