@@ -4,9 +4,8 @@ import { find } from './ui.js';
 
 /** @import { Room } from '../sdk/headwater.js' */
 
-const GLOW_MS = 1400;
-/** Keeps a run of bids below three flashes a second. */
-const GLOW_AGAIN_AFTER_MS = 400;
+/** A run of bids keeps the edge lit, so that it never flickers. */
+const GLOW_MS = 900;
 const CHIME = { hertz: 880, volume: 0.2, seconds: 0.35 };
 
 /** @param {AudioContext} context */
@@ -25,16 +24,19 @@ export function announceBids(room) {
   const wantsChime = find('#use-chime', HTMLInputElement);
   /** @type {AudioContext | undefined} */
   let audio;
-  let lastAt = -Infinity;
+  const edge = find('#flash');
+  let timer = 0;
   const ring = () => {
     if (wantsChime.checked) chime((audio ??= new AudioContext()));
   };
   wantsChime.addEventListener('change', ring);
   on(room, 'bid', ({ source }) => {
-    if ((source !== 'online' && source !== 'max') || performance.now() - lastAt < GLOW_AGAIN_AFTER_MS) return;
-    lastAt = performance.now();
-    find('#flash').dataset.source = source;
-    find('#flash').animate({ opacity: [1, 1, 0] }, GLOW_MS);
-    ring();
+    if (source !== 'online' && source !== 'max') return;
+    // A maximum's answer to an internet bid needs no second chime.
+    if (source === 'online' || edge.hidden) ring();
+    edge.dataset.source = source;
+    edge.hidden = false;
+    clearTimeout(timer);
+    timer = setTimeout(() => edge.toggleAttribute('hidden', true), GLOW_MS);
   });
 }

@@ -246,6 +246,7 @@ step('the book, the internet, the floor and a telephone bid for one lot', async 
   await clerk.takes('45t', 130);
   await ann.bid(140);
   await clerk.shows({ '#standing': 'Internet bid', '#standing-detail': 'Paddle 12 · Ann Example' });
+  await clerk.shows({ '#flash[data-source="online"]': '' });
   await ann.shows({ '#standing': 'You are leading', '#bid': 'Yours is the highest bid' });
   await withVideo([clerk, ben], async () => {
     await clerk.keys('w', 'Fair warning on lot 1.');
