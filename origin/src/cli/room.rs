@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
 use clap::Subcommand;
-use headwater_room::verify::{Audit, Report, Verified};
+use headwater_room::verify::{Audit, Receipted, Report, Verified};
 use serde_json::{Value, json};
 
 use super::print;
@@ -48,7 +48,14 @@ fn describe(audit: &Audit, report: &Report) -> Vec<String> {
     let mut lines =
         vec![format!("the log is intact: {entries} entries, the last with hash {hash}")];
     let signed = if audit.keys.is_some() { ", and its signature is right" } else { "" };
-    lines.extend(report.receipts.iter().map(|seq| format!("the receipt is entry {seq}{signed}")));
+    for Receipted { seq, content, retracted, .. } in &report.receipts {
+        lines.push(format!("the receipt is entry {seq}{signed}"));
+        lines.extend(content.iter().map(|content| format!("  it is {content}")));
+        let retraction = |(seq, clerk): &(u64, String)| {
+            format!("  the clerk {clerk:?} has retracted it, in entry {seq}")
+        };
+        lines.extend(retracted.iter().map(retraction));
+    }
     if *withheld > 0 {
         lines.push(format!("{withheld} entries are withheld, as votes and bans are from bidders"));
     }

@@ -57,6 +57,9 @@ test('only a clerk of this room runs its sale', async () => {
     at(origin, { room: 'clerk', play: 'sale/autumn' }),
   ];
   for (const caller of others) assert.equal((await caller.api('PUT', 'sale', TERMS)).status, 403);
+  const headers = { authorization: `Bearer ${bob.token}` };
+  const onOwnMachine = await fetch(`${origin.url}/api/v1/rooms/${STREAM}/-/log?private=1`, { headers });
+  assert.equal(onOwnMachine.status, 403);
   assert.equal((await clerk.api('POST', 'lots', CATALOGUE)).status, 404);
   assert.equal((await clerk.api('PUT', 'sale', { ...TERMS, increments: [{ from: 5, step: 1 }] })).status, 400);
   assert.equal((await clerk.must('PUT', 'sale', TERMS)).current, null);
@@ -70,7 +73,8 @@ test('a catalogue is checked by row, and a repeated import acts once', async () 
   assert.equal((await clerk.must('POST', 'lots?dry_run=1', CATALOGUE)).lots[1].reserve, SECRETS.reserve);
   assert.deepEqual((await clerk.must('GET', 'lots')).lots, []);
   const once = { 'idempotency-key': 'import' };
-  for (const _ of [1, 2]) await clerk.must('POST', 'lots', CATALOGUE, once);
+  const first = await clerk.must('POST', 'lots', CATALOGUE, once);
+  assert.deepEqual(await clerk.must('POST', 'lots', CATALOGUE, once), first);
   const again = await clerk.api('POST', 'lots', CATALOGUE);
   assert.deepEqual([again.status, again.json.errors.map(({ row }) => row)], [409, [2, 3, 4]]);
 
@@ -206,6 +210,18 @@ test('Python reads the results, and a lot’s clip plays', async () => {
   assert.ok(checksums(`-i ${rows[0].clip}&token=${ann.token}`).length > 10);
 });
 
+test('a corrected file keeps sold lots and absent columns, and warns of what may be lost', async () => {
+  await clerk.must('PATCH', 'lots/3', { reserve: 30_000 });
+  const { warnings } = await clerk.must('POST', 'lots?update=1', 'Lot,Title\n1,Watch\n2A,Chair\n3,Globe\n');
+  assert.match(warnings.join('\n'), /stay as they are: 1\n.*keep their maximums.*: 3$/);
+  assert.deepEqual(
+    (await clerk.must('GET', 'lots')).lots.map(({ title, start }) => `${title} ${start}`),
+    ['=Clock 10000', 'Walnut desk 10000', 'Chair 1000', 'Globe 10000'],
+  );
+  const cleared = await clerk.must('POST', 'lots?update=1&dry_run=1', 'Lot,Title,Reserve\n2A,Chair,5\n3,Globe,\n');
+  assert.deepEqual(cleared.warnings, ['these lots lose their reserve: 3']);
+});
+
 test('outside a sale, a lot may still be named like a sale’s path', async () => {
   const operator = new Caller(origin.url, 'plain', { admin: true });
   for (const lot of ['a/open', 'a/ask', 'a/bids/1']) await operator.must('PUT', `lots/${lot}`, { start: 5 });
@@ -216,6 +232,9 @@ test('outside a sale, a lot may still be named like a sale’s path', async () =
     ['a/ask open', 'a/bids/1 closed', 'a/open open'],
   );
   assert.equal((await operator.api('PUT', `lots/${encodeURIComponent('7\u202e')}`, {})).status, 400);
+  const headers = { authorization: `Bearer ${bob.token}` };
+  const closing = await fetch(`${origin.url}/api/v1/rooms/plain/-/lots/a/ask/close`, { method: 'POST', headers });
+  assert.equal(closing.status, 200, 'the node’s own machine closes a plain lot with any token');
   const bidder = new Caller(origin.url, 'plain', { play: 'plain', room: 'bid', sub: 'ann' });
   assert.equal((await bidder.send({ kind: 'bid', lot: 'a/open', amount: 0 })).reason, 'too-low');
 });

@@ -64,7 +64,7 @@ pub(super) fn accepted(room: &StreamName, Signed { receipt, signature, private }
     }))
 }
 
-async fn perform<B>(rooms: &RoomService, call: &Call<B>, action: Action) -> Done {
+pub(super) async fn perform<B>(rooms: &RoomService, call: &Call<B>, action: Action) -> Done {
     let (room, key) = (call.stream()?, idempotency_key(call)?);
     accepted(&room, rooms.hub.perform_once(&room, key.as_deref(), action).await?)
 }

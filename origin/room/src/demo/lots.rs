@@ -5,8 +5,8 @@ use crate::catalogue::Listing;
 /// Title, description, image, and the low estimate in euros.
 const LOTS: [(&str, &str, &str, u64); 6] = [
     (
-        "Brass ship’s clock, about 1920",
-        "Eight-day movement that strikes the watches. With its key.",
+        "Mahogany mantel clock, about 1840",
+        "Eight-day movement that strikes the hours. With its key.",
         "clock",
         200,
     ),
@@ -17,12 +17,7 @@ const LOTS: [(&str, &str, &str, u64); 6] = [
         "camera",
         300,
     ),
-    (
-        "Hand-coloured map of a river’s source",
-        "Copper engraving, 38 by 50 cm, with a centre fold.",
-        "map",
-        120,
-    ),
+    ("Hand-coloured sea chart", "Copper engraving, 38 by 50 cm, with a centre fold.", "map", 120),
     ("Blue and white porcelain vase", "32 cm high. A short hairline at the rim.", "vase", 400),
     ("Violin with a two-piece back", "Full size, with a bow and a fitted case.", "violin", 800),
 ];

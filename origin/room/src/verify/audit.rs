@@ -32,8 +32,8 @@ pub struct Audit {
 pub struct Report {
     /// Its length and its last hash.
     pub chain: Verified,
-    /// The `seq` of each receipt's entry.
-    pub receipts: Vec<u64>,
+    /// What it says of each receipt.
+    pub receipts: Vec<Receipted>,
     /// Votes and bans of which it has only the hashes.
     pub withheld: u64,
     /// Entries whose `private` it lacks.
@@ -41,6 +41,18 @@ pub struct Report {
     /// The number of lots of its sale, if it has a sale and all that is needed to repeat it.
     pub replayed_lots: Option<usize>,
     pub(crate) replay: Replay,
+}
+
+/// A receipt's entry.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Receipted {
+    /// Its place in the log.
+    pub seq: u64,
+    /// For a bid or a maximum of a sale: its kind, lot and amount, in words.
+    pub content: Option<String>,
+    /// The entry that has retracted it, and that entry's clerk.
+    pub retracted: Option<(u64, String)>,
 }
 
 /// An entry without its `hash`, and its `private` apart.
@@ -53,12 +65,17 @@ impl Audit {
     /// # Errors
     /// The first fault.
     pub fn run(&self, log: impl BufRead) -> Result<Report, Fault> {
-        self.receipts.iter().try_for_each(|receipt| self.check_signature(receipt))?;
+        for (index, receipt) in self.receipts.iter().enumerate() {
+            self.check_signature(receipt).map_err(|fault| self.blame(index, fault))?;
+        }
         let mut wanted = HashMap::<_, Vec<_>>::new();
         for (index, receipt) in self.receipts.iter().enumerate() {
             wanted.entry(receipt["hash"].as_str().unwrap_or_default()).or_default().push(index);
         }
-        let mut report = Report { receipts: vec![0; self.receipts.len()], ..Report::default() };
+        let mut report = Report {
+            receipts: vec![Receipted::default(); self.receipts.len()],
+            ..Report::default()
+        };
         let mut last_line = 0;
         for (line, bytes) in (1..).zip(log.split(b'\n')) {
             let bytes = bytes?;
@@ -72,15 +89,17 @@ impl Audit {
                 .map_err(|what| Fault::Entry { line, what })?;
             for index in wanted.remove(&*report.chain.hash.to_string()).unwrap_or_default() {
                 if let Some(member) = entry.difference_from(&self.receipts[index]) {
-                    return Err(Fault::OtherReceipt { line, member });
+                    return Err(self.blame(index, Fault::OtherReceipt { line, member }));
                 }
-                report.receipts[index] = report.chain.entries;
+                let (seq, content) = (report.chain.entries, entry.content(&self.receipts[index]));
+                report.receipts[index] = Receipted { seq, content, retracted: None };
             }
+            report.note_retraction(&entry.members);
             last_line = line;
         }
-        match report.chain.entries {
-            0 => return Err(Fault::Empty),
-            entries if !wanted.is_empty() => return Err(Fault::NoReceipt(entries)),
+        match (report.chain.entries, wanted.values().flatten().min()) {
+            (0, _) => return Err(Fault::Empty),
+            (entries, Some(index)) => return Err(self.blame(*index, Fault::NoReceipt(entries))),
             _ => {}
         }
         if report.sealed == 0 && !report.replay.is_complete() {
@@ -90,6 +109,14 @@ impl Audit {
         let replayed = report.replay.sale().filter(|_| report.sealed == 0);
         report.replayed_lots = replayed.map(|sale| sale.lots().len());
         Ok(report)
+    }
+
+    /// Names the receipt, if there are several.
+    fn blame(&self, index: usize, fault: Fault) -> Fault {
+        match self.receipts.len() {
+            1 => fault,
+            _ => Fault::AmongReceipts { number: index + 1, fault: Box::new(fault) },
+        }
     }
 
     fn check_signature(&self, receipt: &Value) -> Result<(), Fault> {
@@ -106,6 +133,19 @@ impl Audit {
 }
 
 impl Report {
+    fn note_retraction(&mut self, entry: &Members) {
+        if entry.get("kind").is_none_or(|kind| kind != "retraction") {
+            return;
+        }
+        let bids = entry.get("bids").and_then(Value::as_array).into_iter().flatten();
+        let clerk = entry.get("clerk").and_then(Value::as_str).unwrap_or_default();
+        for seq in bids.chain(entry.get("maximum")) {
+            for receipt in self.receipts.iter_mut().filter(|receipt| *seq == receipt.seq) {
+                receipt.retracted = Some((self.chain.entries, clerk.to_owned()));
+            }
+        }
+    }
+
     /// Takes the next line. An error says what is wrong with it.
     fn take(&mut self, line: &[u8], allows_withheld: bool) -> Result<Entry, String> {
         let mut members: Members =
@@ -157,6 +197,19 @@ impl Report {
 }
 
 impl Entry {
+    /// What a sale's entry says, with the help of a receipt that agrees with it.
+    fn content(&self, receipt: &Value) -> Option<String> {
+        let kind = match self.members.get("action")?.as_str()? {
+            "bid" => "bid",
+            "max-bid" => "maximum",
+            _ => return None,
+        };
+        let private = self.private.as_ref().unwrap_or(&receipt["private"]);
+        let member = |name| self.members.get(name).or_else(|| private.get(name));
+        let (amount, lot, paddle) = (member("amount")?, member("lot")?, member("subject")?);
+        Some(format!("a {kind} of {amount} minor units on lot {lot} by {paddle}"))
+    }
+
     /// The first member in which a receipt says something else.
     fn difference_from(&self, receipt: &Value) -> Option<&'static str> {
         let disclosed = receipt.get("private").filter(|private| !private.is_null());

@@ -6,7 +6,7 @@ use std::io::BufRead;
 
 use serde_json::Value;
 
-pub use self::audit::{Audit, Report};
+pub use self::audit::{Audit, Receipted, Report};
 use crate::entry::Hash;
 
 /// What is wrong with a log.
@@ -48,6 +48,14 @@ pub enum Fault {
         "the receipt's signature is wrong: it was changed, or these are another cluster's keys"
     )]
     WrongSignature,
+    /// One of several receipts has a fault.
+    #[error("receipt {number} of the list: {fault}")]
+    AmongReceipts {
+        /// From 1.
+        number: usize,
+        /// What is wrong with it.
+        fault: Box<Fault>,
+    },
 }
 
 /// An intact log.
@@ -69,7 +77,7 @@ pub struct Verified {
 pub fn verify(log: impl BufRead, receipt: Option<&Value>) -> Result<Verified, Fault> {
     let audit = Audit { receipts: receipt.into_iter().cloned().collect(), ..Audit::default() };
     let Report { chain, receipts, .. } = audit.run(log)?;
-    Ok(Verified { receipt: receipts.first().copied(), ..chain })
+    Ok(Verified { receipt: receipts.first().map(|receipt| receipt.seq), ..chain })
 }
 
 #[cfg(test)]

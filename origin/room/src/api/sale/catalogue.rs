@@ -12,6 +12,7 @@ use serde_json::Value;
 use super::bodies::{EditBody, TermsBody};
 use super::results::link_clips;
 use super::selling::{lot_name, on_lot};
+use super::update::reconcile;
 use super::{clerk, reader};
 use crate::api::changes::{Done, accepted};
 use crate::catalogue::{
@@ -25,7 +26,7 @@ use crate::service::RoomService;
 
 pub(super) const DRY_RUN: Parameter<bool> = Parameter::new("dry_run", "Only checks the catalogue");
 pub(super) const UPDATE: Parameter<bool> =
-    Parameter::new("update", "Also replaces waiting lots of the same names");
+    Parameter::new("update", "Also corrects waiting lots of the same names");
 pub(super) const UTC_OFFSET: Parameter<String> =
     Parameter::new("utc_offset", "Of the times in a CSV file that name no zone, such as `+01:00`");
 const CATALOGUE_BYTES_MAX: usize = 16 << 20;
@@ -94,12 +95,26 @@ pub(super) async fn import(
     call: Call<CatalogueBody>,
 ) -> Result<Json<Import>, Problem> {
     let clerk = clerk(&rooms, &call).await?;
-    let Catalogue { rows, warnings } = read(&clerk, &call).await?;
-    let (rows, lots): (Vec<_>, Vec<_>) = rows.into_iter().unzip();
     let (dry_run, updates) = (call.flag(&DRY_RUN), call.flag(&UPDATE));
+    let mut catalogue = read(&clerk, &call).await?;
+    if updates {
+        reconcile(&mut catalogue, &rooms.hub.all_lots(&clerk.room, true, &clerk.proof).await?);
+        let mistake = |(row, listing): &(usize, Listing)| {
+            listing.check().err().map(|mistake| Mistake { row: Some(*row), ..mistake })
+        };
+        let mistakes: Vec<_> = catalogue.rows.iter().filter_map(mistake).collect();
+        if !mistakes.is_empty() {
+            return Err(refusal("invalid", mistakes));
+        }
+    }
+    let Catalogue { rows, warnings } = catalogue;
+    let (rows, lots): (Vec<_>, Vec<_>) = rows.into_iter().unzip();
     // A repeat must get its first answer, so the catalogue is looked at only after a refusal.
-    let refusal =
-        if dry_run { None } else { clerk.list(&lots, updates).await?.receipt.outcome.err() };
+    let refusal = if dry_run || lots.is_empty() {
+        None
+    } else {
+        clerk.list(&lots, updates).await?.receipt.outcome.err()
+    };
     if dry_run || refusal.is_some() {
         check_against_sale(&clerk, (&rows, &lots), updates).await?;
     }
@@ -145,8 +160,8 @@ async fn check_against_sale(
             Some(exists) => {
                 reason = Refusal::from(exists).reason();
                 let remedy = match updates {
-                    true => "it is open, closed or withdrawn, so take it out of the file",
-                    false => "give it another name, or replace waiting lots with ?update=1",
+                    true => "it cannot be replaced, so give it another name",
+                    false => "give it another name, or choose to replace waiting lots (?update=1)",
                 };
                 ("lot", format!("the room already has lot {lot}: {remedy}"))
             }

@@ -4,15 +4,16 @@ mod bodies;
 mod catalogue;
 mod results;
 mod selling;
+mod update;
 
 use std::sync::Arc;
 
-use headwater_access::Action;
+use headwater_access::{Action, Protocol};
 use headwater_http::api::{Api, Call, Operation, Parameter};
 use headwater_http::{Problem, params};
 use http::{Method, StatusCode};
 
-use super::{LOT, LOT_NAME, REFUSALS, Sight, idempotency_key, sight, visit};
+use super::{LOT, LOT_NAME, REFUSALS, Sight, idempotency_key, sight, unavailable, visit};
 use crate::hub::Clerk;
 use crate::message::Refused;
 use crate::service::RoomService;
@@ -106,20 +107,18 @@ pub(super) async fn clerk<B>(rooms: &RoomService, call: &Call<B>) -> Result<Cler
     {
         return Ok(clerk(visitor.client.subject.as_deref(), visitor.proof));
     }
-    match call.allow(Action::Admin).await {
-        Ok(grant) => {
-            let http = params::for_access(call.peer, &call.parts);
-            let (access, protocol) = (&rooms.context.access, headwater_access::Protocol::Api);
-            Ok(clerk(
-                grant.subject(),
-                rooms.proof(&http.question(access, Action::Admin, None, protocol)),
-            ))
-        }
-        Err(refusal) if refusal.status() == StatusCode::FORBIDDEN && visit.may_name_a_clerk() => {
-            Err(lacks_right("`admin`"))
-        }
-        Err(refusal) => Err(refusal),
+    let mut grant = call.allow(Action::Admin).await.map_err(|refusal| match refusal.status() {
+        StatusCode::FORBIDDEN if visit.may_name_a_clerk() => lacks_right("`admin`"),
+        _ => refusal,
+    })?;
+    let (access, http) = (&rooms.context.access, params::for_access(call.peer, &call.parts));
+    let question = http.question(access, Action::Admin, None, Protocol::Api);
+    // A bidder's token makes nobody a clerk, on the node's own machine either.
+    if grant.is_anonymous() && access.is_protected() && visit.has_credentials() {
+        let confirmed = access.confirm(&question).await.map_err(unavailable)?;
+        grant = confirmed.ok_or_else(|| lacks_right("`admin`"))?;
     }
+    Ok(clerk(grant.subject(), rooms.proof(&question)))
 }
 
 fn lacks_right(other_rights: &str) -> Problem {

@@ -44,8 +44,7 @@ pub(super) async fn get(rooms: Arc<RoomService>, call: Call) -> Result<Response,
 
 fn row_of(lot: SaleLotView) -> ResultRow {
     let is_sold = lot.outcome == Some(LotOutcome::Sold);
-    let (name, premium, clip) =
-        lot.book.map(|book| (book.name, book.premium, book.clip)).unwrap_or_default();
+    let (name, clip) = lot.book.map(|book| (book.name, book.clip)).unwrap_or_default();
     ResultRow {
         lot: lot.lot,
         title: lot.title,
@@ -54,7 +53,7 @@ fn row_of(lot: SaleLotView) -> ResultRow {
         name: name.filter(|_| is_sold).unwrap_or_default(),
         source: lot.source.filter(|_| is_sold).map_or("", Source::name),
         hammer: is_sold.then_some(lot.price),
-        premium,
+        premium: lot.premium,
         closed_at: lot.outcome.and(lot.closes_at),
         clip: clip.unwrap_or_default(),
     }

@@ -10,9 +10,10 @@ use serde_json::Value;
 use super::bodies::{AskBody, BidBody, CloseBody, PassBody};
 use super::clerk;
 use crate::api::bodies::LotBody;
-use crate::api::changes::{Done, accepted, put_lot_named};
+use crate::api::changes::{Done, accepted, perform, put_lot_named};
 use crate::hub::{Clerk, Query};
 use crate::message::{NAME_MAX, Refused, integer, text};
+use crate::rules;
 use crate::rules::sale::{Command, LotCommand};
 use crate::service::RoomService;
 
@@ -57,24 +58,31 @@ pub(super) async fn retract(rooms: Arc<RoomService>, call: Call) -> Done {
 }
 
 pub(super) async fn ask(rooms: Arc<RoomService>, call: Call<AskBody>) -> Done {
-    let clerk = clerk(&rooms, &call).await?;
+    let clerk = match clerk(&rooms, &call).await {
+        Err(refusal) if !is_plain_operator(&rooms, &call).await? => return Err(refusal),
+        clerk => clerk,
+    };
     let body = call.bytes(BODY_BYTES_MAX).await?;
     if let Ok(terms) = serde_json::from_slice::<LotBody>(&body)
-        && !has_sale(&clerk).await?
+        && is_plain_operator(&rooms, &call).await?
     {
-        call.allow(Action::Admin).await?;
         return put_lot_named(&rooms, &call, &format!("{}/ask", call.name("lot")?), terms).await;
     }
     let body: AskBody = serde_json::from_slice(&body)
         .map_err(|error| errors::invalid(format!("invalid JSON body: {error}")))?;
-    on_lot(&clerk, &call, LotCommand::Ask(integer(&body.amount, "amount")?)).await
+    on_lot(&clerk?, &call, LotCommand::Ask(integer(&body.amount, "amount")?)).await
 }
 
 pub(super) async fn close(rooms: Arc<RoomService>, call: Call<CloseBody>) -> Done {
-    let clerk = clerk(&rooms, &call).await?;
+    let clerk = match clerk(&rooms, &call).await {
+        Err(_) if is_plain_operator(&rooms, &call).await? => {
+            return perform(&rooms, &call, rules::Action::CloseLot { lot: lot_name(&call)? }).await;
+        }
+        clerk => clerk?,
+    };
     let body = match call.optional_body().await {
         // Outside a sale any body is ignored.
-        Err(_) if !has_sale(&clerk).await? => None,
+        Err(_) if !has_sale(&rooms, &call).await? => None,
         body => body?,
     };
     on_lot(&clerk, &call, body.unwrap_or_default().command()?).await
@@ -86,9 +94,14 @@ pub(super) async fn pass(rooms: Arc<RoomService>, call: Call<PassBody>) -> Done 
     on_lot(&clerk, &call, LotCommand::Pass { seen }).await
 }
 
-async fn has_sale(clerk: &Clerk) -> Result<bool, Refused> {
-    match clerk.query::<Value>(&Query::Terms).await {
+/// Whether the caller has `admin` and the room no sale, so that the rules of plain lots apply.
+async fn is_plain_operator<B>(rooms: &RoomService, call: &Call<B>) -> Result<bool, Problem> {
+    Ok(call.allow(Action::Admin).await.is_ok() && !has_sale(rooms, call).await?)
+}
+
+async fn has_sale<B>(rooms: &RoomService, call: &Call<B>) -> Result<bool, Problem> {
+    match rooms.hub.query::<Value>(&call.stream()?, &Query::Terms, &[]).await {
         Err(refused) if refused.reason == "not-found" => Ok(false),
-        terms => terms.map(|_| true),
+        terms => Ok(terms.map(|_| true)?),
     }
 }

@@ -177,21 +177,33 @@ impl Bidding {
         runner_up.into_iter().chain(amount.map(|amount| (winner.clone(), amount))).collect()
     }
 
-    /// Takes back the newest round, if entry `seq` is in it. Returns its bids, and whose maximum has
-    /// gone with them.
-    pub(super) fn retract_round(&mut self, seq: u64) -> Option<(Vec<StandingBid>, Option<String>)> {
+    /// The entry of the maximum that a retraction of the leading bid would remove.
+    pub(super) fn maximum_of_last_round(&self) -> Option<u64> {
+        self.rounds.back()?.maximum
+    }
+
+    /// Puts the leading bid down to another paddle.
+    pub(super) fn reassign(&mut self, paddle: &str) {
+        let last = self.rounds.back_mut().and_then(|round| round.bids.last_mut());
+        last.or(self.base.as_mut()).into_iter().for_each(|bid| paddle.clone_into(&mut bid.paddle));
+    }
+
+    /// Takes back the newest round, if entry `seq` is in it. Returns its bids, and the entry and paddle
+    /// of the maximum that has gone with them.
+    pub(super) fn retract_round(
+        &mut self,
+        seq: u64,
+    ) -> Option<(Vec<StandingBid>, Option<(u64, String)>)> {
         let names_it = |round: &mut Round| {
             round.maximum == Some(seq) || round.bids.iter().any(|bid| bid.seq == seq)
         };
         let Round { bids, maximum, ask_before } = self.rounds.pop_back_if(names_it)?;
         self.count -= bids.len() as u64;
         self.ask = ask_before;
-        for bid in &bids {
-            for used in self.maximums.get_mut(&bid.paddle).into_iter().flatten() {
-                used.first_bid.take_if(|first| *first == bid.seq);
-            }
+        for used in self.maximums.values_mut().flatten() {
+            used.first_bid.take_if(|first| bids.iter().any(|bid| bid.seq == *first));
         }
-        Some((bids, maximum.and_then(|seq| self.remove_maximum(seq))))
+        Some((bids, maximum.and_then(|seq| Some((seq, self.remove_maximum(seq)?)))))
     }
 
     /// Takes back the maximum of entry `seq`, if it counts and has not bid. Returns its paddle.

@@ -111,6 +111,14 @@ impl Sale {
         others.map(|lot| lot.commitment_of(&bid.paddle)).fold(here, u64::saturating_add)
     }
 
+    /// Whether a retraction or a corrected buyer has taken a paddle past its limit.
+    pub(super) fn is_over_limit(&self, paddle: &str) -> bool {
+        let Some(bidder) = self.bidders.get(paddle) else { return false };
+        let lots = bidder.lots.iter().filter_map(|name| self.lots.get(name));
+        let commitment = || lots.map(|lot| lot.commitment_of(paddle)).fold(0, u64::saturating_add);
+        bidder.identity.limit.is_some_and(|limit| commitment() > limit)
+    }
+
     pub(super) fn register(
         &mut self,
         paddle: &str,
@@ -156,10 +164,10 @@ impl Sale {
         let lot = self.lots.get_mut(name).ok_or(Refusal::NotFound)?;
         lot.require_unclosed()?;
         let (own, paddles) = if let Some((bids, maximum)) = lot.bidding.retract_round(seq) {
-            let own = journal.retraction(name, &bids);
+            let own = journal.retraction(name, &bids, maximum.as_ref().map(|(seq, _)| *seq));
             (lot.warning, lot.revision) = (false, own);
             let bidders = bids.into_iter().chain(lot.bidding.leading().cloned());
-            (own, bidders.map(|bid| bid.paddle).chain(maximum).collect())
+            (own, bidders.map(|bid| bid.paddle).chain(maximum.map(|(_, paddle)| paddle)).collect())
         } else {
             let paddle = lot.bidding.retract_maximum(seq).ok_or(SaleRefusal::NotRetractable)?;
             (journal.retraction_of_maximum(name, seq), vec![paddle])

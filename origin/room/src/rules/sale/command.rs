@@ -71,6 +71,8 @@ pub(crate) enum Command {
     },
     Bid(Bid),
     Lot(String, LotCommand),
+    /// One lot of a `List`, as its entry has it.
+    ListAt(Listing, usize),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

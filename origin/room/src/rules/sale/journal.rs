@@ -56,9 +56,9 @@ impl<'a> Journal<'a> {
         self.write("terms", public, None)
     }
 
-    pub(super) fn listing(&mut self, listing: &Listing) -> u64 {
+    pub(super) fn listing(&mut self, listing: &Listing, position: usize) -> u64 {
         let public = json!({
-            "kind": "listing", "lot": listing.lot, "title": listing.title,
+            "kind": "listing", "position": position, "lot": listing.lot, "title": listing.title,
             "description": listing.description, "image": listing.image,
             "estimate_low": listing.estimate_low, "estimate_high": listing.estimate_high,
             "start": listing.start, "opens_at": listing.opens_at, "closes_at": listing.closes_at,
@@ -92,14 +92,21 @@ impl<'a> Journal<'a> {
         self.write("answer", public, None);
     }
 
-    pub(super) fn retraction(&mut self, lot: &str, bids: &[StandingBid]) -> u64 {
+    /// `maximum` is the entry of one that goes with the bids.
+    pub(super) fn retraction(
+        &mut self,
+        lot: &str,
+        bids: &[StandingBid],
+        maximum: Option<u64>,
+    ) -> u64 {
         let bids: Value = bids.iter().map(|bid| bid.seq).collect();
-        self.write("retract", json!({ "kind": "retraction", "lot": lot, "bids": bids }), None)
+        let public = json!({ "kind": "retraction", "lot": lot, "bids": bids, "maximum": maximum });
+        self.write("retract", public, None)
     }
 
     pub(super) fn retraction_of_maximum(&mut self, lot: &str, seq: u64) -> u64 {
-        let private = json!({ "lot": lot, "maximum": seq });
-        self.write("retract", json!({ "kind": "retraction" }), Some(private))
+        let public = json!({ "kind": "retraction", "maximum": seq });
+        self.write("retract", public, Some(json!({ "lot": lot })))
     }
 
     /// The lot as a command has left it, before the house answers.
@@ -111,6 +118,7 @@ impl<'a> Journal<'a> {
             "closes_at": view.closes_at, "start": view.start, "price": view.price,
             "leader": view.leader, "source": view.source, "bid": view.bid, "bids": view.bids,
             "minimum": view.minimum, "reserve_met": view.reserve_met, "warning": view.warning,
+            "premium": lot.premium,
         });
         let mut private = None;
         if let LotCommand::Edit(changes) = command {

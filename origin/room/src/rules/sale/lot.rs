@@ -40,8 +40,8 @@ pub(crate) struct SaleLot {
     pub(super) bidding: Bidding,
     pub(super) last_bid_at: u64,
     pub(super) warning: bool,
-    /// Replaces the leading bid's paddle in a sold lot.
-    pub(super) buyer: Option<String>,
+    /// On a sold lot, by the terms at its hammer.
+    pub(super) premium: Option<u64>,
     /// The entry that last changed what everybody sees.
     pub(crate) revision: u64,
     /// The entry that put it into the catalogue.
@@ -82,7 +82,7 @@ impl SaleLot {
 
     /// Who leads, or has bought it.
     pub(super) fn leader(&self) -> Option<&str> {
-        self.winning_bid().map(|bid| self.buyer.as_deref().unwrap_or(&bid.paddle))
+        self.winning_bid().map(|bid| bid.paddle.as_str())
     }
 
     /// The most that a paddle has to pay for it as things stand.
@@ -163,7 +163,7 @@ impl SaleLot {
             }
             LotCommand::Reopen => {
                 self.outcome.take().ok_or(SaleRefusal::NotClosed)?;
-                (self.buyer, self.listing.closes_at) = (None, None);
+                (self.premium, self.listing.closes_at) = (None, None);
                 self.open(time);
             }
             LotCommand::Start
@@ -183,6 +183,9 @@ impl SaleLot {
                 self.listing.closes_at = None;
             }
             _ => return Err(SaleRefusal::NotDue.into()),
+        }
+        if let Some(sold) = self.winning_bid().filter(|_| self.outcome.is_some()) {
+            self.premium = self.premium.or(Some(terms.premium_on(sold.amount)));
         }
         Ok(())
     }
@@ -217,8 +220,9 @@ impl SaleLot {
     }
 
     fn name_buyer(&mut self, buyer: Option<&str>) {
-        let is_another = |buyer: &&str| self.winning_bid().is_some_and(|bid| bid.paddle != *buyer);
-        self.buyer = buyer.filter(is_another).map(str::to_owned);
+        if let Some(buyer) = buyer.filter(|_| self.outcome == Some(LotOutcome::Sold)) {
+            self.bidding.reassign(buyer);
+        }
     }
 
     fn close(&mut self, outcome: LotOutcome, time: u64) {

@@ -6,6 +6,7 @@ mod bidding;
 mod bids;
 mod command;
 mod journal;
+mod listing;
 mod lot;
 mod refusal;
 mod replay;
@@ -28,10 +29,6 @@ pub(crate) use self::replay::Replay;
 pub(crate) use self::terms::{Band, Increments, PremiumBand, Terms};
 pub(crate) use self::views::{SaleLotView, SaleView, Standing};
 use super::Refusal;
-use super::lot::State;
-use crate::catalogue::{LOTS_MAX, Listing};
-
-const _: () = assert!(LOTS_MAX == 5_000, "`SaleRefusal::TooManyLots` names the limit");
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Bidder {
@@ -43,6 +40,8 @@ struct Bidder {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Sale {
     terms: Terms,
+    /// When it got its first terms.
+    began_at: Option<u64>,
     lots: BTreeMap<String, SaleLot>,
     /// The lots' names as the catalogue has them.
     order: Vec<String>,
@@ -96,6 +95,7 @@ impl Sale {
             Command::Bid(bid) => return self.take_bid(bid, journal),
             Command::Terms(terms) => self.set_terms(terms, journal)?,
             Command::List { lots, updates } => self.list(lots, *updates, journal)?,
+            Command::ListAt(listing, position) => self.list_at(listing, *position, journal)?,
             Command::Register { paddle, identity } => self.register(paddle, identity, journal),
             Command::Lot(name, LotCommand::Retract(seq)) => self.retract(name, *seq, journal)?,
             Command::Lot(name, command) => self.change_lot(name, command, journal)?,
@@ -110,56 +110,10 @@ impl Sale {
         }
         let seq = journal.terms(terms);
         self.terms = terms.clone();
+        self.began_at.get_or_insert(journal.time);
         (self.catalogue, self.revision) = (seq, seq);
         self.lots.values_mut().filter(|lot| lot.is_open()).for_each(|lot| lot.revision = seq);
         Ok(seq)
-    }
-
-    /// Why a listing cannot go into the catalogue at `time`. `index` is its place in its list.
-    pub(crate) fn objection(
-        &self,
-        (index, listing): (usize, &Listing),
-        updates: bool,
-        time: u64,
-    ) -> Option<SaleRefusal> {
-        let index = u32::try_from(index).unwrap_or(u32::MAX);
-        let stays = |known: &SaleLot| !updates || known.state() != State::Waiting;
-        if self.lots.get(&listing.lot).is_some_and(stays) {
-            return Some(SaleRefusal::LotExists { index });
-        }
-        listing.closes_at.filter(|end| *end <= time).map(|_| SaleRefusal::LotEnded { index })
-    }
-
-    fn list(
-        &mut self,
-        listings: &[Listing],
-        updates: bool,
-        journal: &mut Journal,
-    ) -> Result<u64, SaleRefusal> {
-        let mut names = BTreeSet::new();
-        for (index, listing) in listings.iter().enumerate() {
-            let is_repeated = !names.insert(&listing.lot);
-            let repeated = is_repeated.then_some(SaleRefusal::LotExists { index: index as u32 });
-            repeated
-                .or(self.objection((index, listing), updates, journal.time))
-                .map_or(Ok(()), Err)?;
-        }
-        let added = names.iter().filter(|name| !self.lots.contains_key(**name)).count();
-        if self.lots.len() + added > LOTS_MAX {
-            return Err(SaleRefusal::TooManyLots);
-        }
-        if added < names.len() {
-            self.order.retain(|name| !names.contains(name));
-        }
-        for listing in listings {
-            let seq = journal.listing(listing);
-            let lot = self.lots.entry(listing.lot.clone()).or_default();
-            lot.listing = listing.clone();
-            (lot.listed, lot.revision) = (seq, seq);
-            self.order.push(listing.lot.clone());
-            (self.catalogue, self.revision) = (seq, seq);
-        }
-        Ok(journal.seq)
     }
 
     fn change_lot(

@@ -85,7 +85,7 @@ fn read<T: DeserializeOwned>(value: &Value) -> Option<T> {
 fn command_in(entry: &Value) -> Option<Command> {
     let command = match entry["action"].as_str()? {
         "terms" => return terms_in(entry).map(Command::Terms),
-        "list" => return Some(Command::List { lots: vec![read(entry)?], updates: true }),
+        "list" => return Some(Command::ListAt(read(entry)?, read(&entry["position"])?)),
         "register" => {
             let (paddle, identity) = (read(&entry["paddle"])?, read(entry)?);
             return Some(Command::Register { paddle, identity });

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{Band, LotOutcome, Sale, SaleLot, Source, Terms};
-use crate::catalogue::decimals;
+use crate::catalogue::{Listing, decimals};
 use crate::rules::lot::State;
 
 const BOOK_MAXIMUMS_MAX: usize = 50;
@@ -33,6 +33,8 @@ pub(crate) struct SaleView {
     lots: usize,
     /// Changes when lots are imported or the terms are set.
     catalogue: u64,
+    /// When it got its first terms. Earlier receipts are not this sale's.
+    began_at: u64,
 }
 
 /// The buyer's premium on the part of a hammer price from this amount on.
@@ -81,6 +83,8 @@ pub(crate) struct SaleLotView {
     pub(crate) reserve_met: bool,
     /// The clerk has given fair warning.
     pub(crate) warning: bool,
+    /// The buyer's premium on a sold lot, by the terms at its hammer.
+    pub(crate) premium: Option<u64>,
     /// Of two versions of a lot, the one with the higher number is newer.
     pub(crate) revision: u64,
     #[serde(flatten)]
@@ -98,8 +102,8 @@ pub(crate) struct Book {
     maximums: Vec<MaximumView>,
     /// The newest 20 standing bids.
     history: Vec<BidView>,
-    /// On the hammer price of a sold lot.
-    pub(crate) premium: Option<u64>,
+    /// The leader is past its limit, which a retraction or a corrected buyer can bring about.
+    over_limit: bool,
     /// The recording from its opening to the hammer.
     pub(crate) clip: Option<String>,
     /// It has been open.
@@ -115,6 +119,8 @@ struct MaximumView {
     amount: u64,
     /// The house has bid for it, so it can be retracted only with those bids.
     has_bid: bool,
+    /// A retraction of the leading bid removes it too.
+    goes_with_bid: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -133,6 +139,32 @@ pub(crate) struct Standing {
     pub(crate) leading: bool,
     pub(crate) max: Option<u64>,
     pub(crate) won: bool,
+}
+
+impl SaleLotView {
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.state == State::Waiting
+    }
+
+    pub(crate) fn has_maximums(&self) -> bool {
+        self.book.as_ref().is_some_and(|book| !book.maximums.is_empty())
+    }
+
+    /// What a catalogue would have to say for this lot.
+    pub(crate) fn listing(&self) -> Listing {
+        Listing {
+            lot: self.lot.clone(),
+            title: self.title.clone(),
+            description: self.description.clone(),
+            image: self.image.clone(),
+            estimate_low: self.estimate_low,
+            estimate_high: self.estimate_high,
+            start: Some(self.start),
+            reserve: self.book.as_ref().and_then(|book| book.reserve),
+            opens_at: self.opens_at,
+            closes_at: self.closes_at,
+        }
+    }
 }
 
 impl Standing {
@@ -172,6 +204,7 @@ impl SaleLot {
             increment: prices.table.next_above(minimum).saturating_sub(minimum),
             reserve_met: self.is_reserve_met(),
             warning: self.warning,
+            premium: self.premium,
             revision: self.revision,
             book: None,
         }
@@ -201,6 +234,7 @@ impl Sale {
             current: self.current.clone(),
             lots: self.lots.len(),
             catalogue: self.catalogue,
+            began_at: self.began_at.unwrap_or(0),
         }
     }
 
@@ -215,6 +249,7 @@ impl Sale {
             name: name_of(paddle),
             amount: maximum.amount,
             has_bid: maximum.first_bid.is_some(),
+            goes_with_bid: lot.bidding.maximum_of_last_round() == Some(maximum.seq),
         });
         let history = lot.bidding.history().map(|bid| BidView {
             seq: bid.seq,
@@ -222,13 +257,12 @@ impl Sale {
             amount: bid.amount,
             source: bid.source,
         });
-        let sold = lot.winning_bid().filter(|_| lot.outcome.is_some());
         let book = Book {
             reserve: lot.listing.reserve,
             name: lot.leader().and_then(name_of),
             maximums: maximums.take(BOOK_MAXIMUMS_MAX).collect(),
             history: history.take(BOOK_BIDS_MAX).collect(),
-            premium: sold.map(|bid| self.terms.premium_on(bid.amount)),
+            over_limit: lot.leader().is_some_and(|leader| self.is_over_limit(leader)),
             clip: None,
             was_offered: lot.has_opened,
         };

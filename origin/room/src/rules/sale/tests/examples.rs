@@ -55,11 +55,48 @@ fn a_corrected_buyer_and_a_reopening_are_reported_and_a_corrected_title_is_not()
     let events = room.entries().into_iter().filter_map(|entry| {
         Some(json!([event_of(&json!(entry))?, entry["leader"], entry["clerk"]]))
     });
-    let expected = [("lot.closed", "ann"), ("lot.closed", "bob"), ("lot.reopened", "ann")];
+    let expected = [("lot.closed", "ann"), ("lot.closed", "bob"), ("lot.reopened", "bob")];
     assert_eq!(
         Vec::from_iter(events),
         expected.map(|(event, leader)| json!([event, leader, "Cleo"]))
     );
+}
+
+#[test]
+fn the_premium_of_a_sold_lot_stays_when_the_terms_change() {
+    let with_premium = |percent| {
+        let premium = crate::rules::sale::PremiumBand::new(0, percent).into_iter().collect();
+        Command::Terms(Terms { premium, ..terms() })
+    };
+    let room = &mut open_lot(listing("1"));
+    room.run(with_premium(20.0)).unwrap();
+    room.bid("1", "ann", Online, 100).unwrap();
+    hammer(room, "1").unwrap();
+    room.run(with_premium(30.0)).unwrap();
+    room.on_lot("1", Edit(Changes { buyer: Some("bob".into()), ..Changes::default() })).unwrap();
+    assert_eq!(room.lot("1")["premium"], 20);
+    room.on_lot("1", Reopen).unwrap();
+    hammer(room, "1").unwrap();
+    assert_eq!(members(&room.lot("1"), &["leader", "premium"]), json!(["bob", 30]));
+}
+
+#[test]
+fn the_clerk_sees_which_maximum_an_undo_removes_and_whom_it_takes_past_a_limit() {
+    let room = &mut Saleroom::new(terms(), vec![listing("1"), listing("2")]);
+    let identity = Some(Identity { limit: Some(350), ..Identity::default() });
+    let maximum =
+        |lot| Command::Bid(Bid { identity: identity.clone(), ..bid(lot, "ann", Max, 300) });
+    room.run(maximum("1")).unwrap();
+    room.on_lot("1", Open).unwrap();
+    let flags = |room: &Saleroom| {
+        json!([room.lot("1")["maximums"][0]["goes_with_bid"], room.lot("1")["over_limit"]])
+    };
+    assert_eq!(flags(room), json!([true, false]));
+    let mistake = room.bid("1", "bob", Phone, 400).unwrap();
+    room.run(maximum("2")).unwrap();
+    assert_eq!(flags(room), json!([false, false]));
+    room.on_lot("1", Retract(mistake)).unwrap();
+    assert_eq!(flags(room), json!([true, true]));
 }
 
 #[test]
@@ -102,7 +139,13 @@ fn a_catalogue_keeps_its_order_is_taken_whole_or_not_at_all_and_can_be_corrected
     room.run(list(&["2", "10", "10A", "11"], true)).unwrap();
     assert_eq!(order(room), ["1", "2", "10", "10A", "11"]);
     assert_eq!(room.lot("11")["maximums"][0]["amount"], 200);
-    let many = (0..LOTS_MAX - 4).map(|number| listing(&format!("x{number}"))).collect();
+    room.run(list(&["10"], true)).unwrap();
+    assert_eq!(order(room), ["1", "2", "10", "10A", "11"], "a correction moves nothing");
+    room.run(list(&["1A", "2", "11", "10", "10A"], true)).unwrap();
+    assert_eq!(order(room), ["1", "1A", "2", "11", "10", "10A"]);
+    let replayed = crate::verify::Audit::default().run(room.private_log().as_bytes()).unwrap();
+    assert_eq!(replayed.replay.sale(), Some(room.sale()));
+    let many = (0..LOTS_MAX - 5).map(|number| listing(&format!("x{number}"))).collect();
     assert_eq!(room.run(Command::List { lots: many, updates: false }), Err("conflict"));
 }
 

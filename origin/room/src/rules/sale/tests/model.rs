@@ -81,8 +81,6 @@ pub(super) struct Lot {
     pub(super) bids: Vec<StandingBid>,
     start: Option<u64>,
     ask: Option<u64>,
-    /// Whom the clerk has named in place of the leader.
-    buyer: Option<String>,
     /// All that are not retracted, oldest first. A paddle's last one counts.
     left: Vec<Maximum>,
     rounds: Vec<Round>,
@@ -112,7 +110,14 @@ impl Lot {
 
     pub(super) fn leader(&self) -> Option<&str> {
         let bid = self.bids.last().filter(|_| matches!(self.phase, Phase::Open | Phase::Sold))?;
-        Some(self.buyer.as_ref().unwrap_or(&bid.paddle))
+        Some(&bid.paddle)
+    }
+
+    /// The winning bid is the buyer's from then on, also after a reopening.
+    fn name_buyer(&mut self, buyer: Option<&String>) {
+        if let Some((bid, buyer)) = self.bids.last_mut().zip(buyer) {
+            bid.paddle.clone_from(buyer);
+        }
     }
 
     pub(super) fn is_reserve_met(&self) -> bool {
@@ -129,6 +134,10 @@ impl Lot {
         counting.retain(|maximum| self.maximum_of(&maximum.paddle).unwrap().seq == maximum.seq);
         counting.sort_by_key(|maximum| (u64::MAX - maximum.amount, maximum.seq));
         counting
+    }
+
+    pub(super) fn goes_with_bid(&self, maximum: &Maximum) -> bool {
+        self.rounds.last().is_some_and(|round| round.maximum == Some(maximum.seq))
     }
 
     pub(super) fn has_bid(&self, maximum: &Maximum) -> bool {
@@ -149,7 +158,11 @@ impl Lot {
     /// Whether a maximum can take the lead from somebody else, or open the bidding.
     fn challenges(&self, maximum: &Maximum, terms: &Terms) -> bool {
         let Some(leading) = self.bids.last() else { return maximum.amount >= self.minimum(terms) };
-        let is_earlier = maximum.seq < leading.maximum.unwrap_or(leading.seq);
+        // A corrected buyer does not inherit the age of another's maximum.
+        let is_own = |seq: &u64| {
+            self.left.iter().any(|left| left.seq == *seq && left.paddle == leading.paddle)
+        };
+        let is_earlier = maximum.seq < leading.maximum.filter(is_own).unwrap_or(leading.seq);
         let wins =
             maximum.amount > leading.amount || maximum.amount == leading.amount && is_earlier;
         wins && maximum.paddle != leading.paddle && Some(maximum.amount) >= self.ask
@@ -252,7 +265,7 @@ impl Lot {
         ])?;
         self.start = changes.start.unwrap_or(self.start);
         self.reserve = changes.reserve.unwrap_or(self.reserve);
-        self.buyer = changes.buyer.clone().or(self.buyer.take());
+        self.name_buyer(changes.buyer.as_ref());
         Ok(())
     }
 
@@ -287,7 +300,7 @@ impl Lot {
                 let sells = leading.is_some() && self.is_reserve_met();
                 coverage.insert(if sells { "sold" } else { "unsold under the hammer" });
                 self.close(if sells { Phase::Sold } else { Phase::Unsold });
-                self.buyer = buyer.clone().filter(|_| sells);
+                self.name_buyer(buyer.as_ref().filter(|_| sells));
             }
             LotCommand::Pass { seen } => {
                 let is_unseen = seen.is_some_and(|seen| seen != leading.unwrap_or(0));
@@ -301,7 +314,7 @@ impl Lot {
             LotCommand::Reopen => {
                 refuse_if(&[(!self.is_closed(), "conflict")])?;
                 coverage.insert("reopened");
-                (self.phase, self.buyer) = (Phase::Open, None);
+                self.phase = Phase::Open;
             }
             LotCommand::Start | LotCommand::End | LotCommand::Extend(_) | LotCommand::Suspend => {
                 unreachable!("only the clock sends {command:?}")
@@ -330,6 +343,7 @@ impl Model {
     /// `seq` is that of the command's own entry. The house's bids follow it.
     pub(super) fn apply(&mut self, command: &Command, seq: u64) -> Result<(), Reasons> {
         match command {
+            Command::ListAt(..) => unreachable!("only a replay has it"),
             Command::Terms(terms) => {
                 let is_bid_on = |lot: &Lot| !lot.bids.is_empty() || !lot.left.is_empty();
                 let is_in_use = self.lots.values().any(is_bid_on);

@@ -52,7 +52,7 @@ fn a_bidder_checks_a_maximums_receipt_in_a_log_that_shows_no_secret() {
     let log = String::from_utf8(for_bidders(room.log.as_bytes())).unwrap();
     assert!(!log.contains("mallory") && !log.contains(":900,"));
     let report = audit(&log, Some(&receipt)).unwrap();
-    assert_eq!((report.receipts, report.withheld, report.replayed_lots), (vec![4], 1, None));
+    assert_eq!((report.receipts[0].seq, report.withheld, report.replayed_lots), (4, 1, None));
     assert!(crate::verify::verify(log.as_bytes(), None).is_err(), "only an audit allows gaps");
 
     for (path, forged, fault) in [
@@ -67,6 +67,19 @@ fn a_bidder_checks_a_maximums_receipt_in_a_log_that_shows_no_secret() {
         let found = audit(&log, Some(&receipt)).unwrap_err();
         assert!(found.contains(fault), "{path}: {found}");
     }
+}
+
+#[test]
+fn a_bidder_learns_that_a_receipt_was_retracted_and_which_of_several_is_wrong() {
+    let (mut room, receipt) = sold();
+    room.on_lot("1", LotCommand::Reopen).unwrap();
+    let mut undo = || room.on_lot("1", LotCommand::Retract(room.lot("1")["bid"].as_u64().unwrap()));
+    let retraction = undo().and_then(|_| undo()).unwrap();
+    let found = audit(&room.log, Some(&receipt)).unwrap().receipts.remove(0);
+    assert_eq!(found.content.unwrap(), r#"a maximum of 900 minor units on lot "1" by "ann""#);
+    assert_eq!(found.retracted, Some((retraction, "Cleo".into())));
+    let several = Audit { receipts: vec![receipt, json!({ "hash": "00" })], ..Audit::default() };
+    assert!(several.run(room.log.as_bytes()).unwrap_err().to_string().starts_with("receipt 2 "));
 }
 
 #[test]
