@@ -1,5 +1,5 @@
 // "My bids": the lots that a bidder has won, those still in play, and the receipts.
-import { formatAmount, premiumOn } from './amounts.js';
+import { formatAmount } from './amounts.js';
 import { PAGE_SIZE, bidderRow } from './bidder-catalogue.js';
 import { offerFile, saveFile } from './download.js';
 import { LotList } from './lot-list.js';
@@ -12,7 +12,7 @@ import { element, find, setText, showNote, showStats } from './ui.js';
 /** @import { Bids } from './bidder-bids.js' */
 /** @import { SaleState } from './sale-state.js' */
 
-/** The download has all of them. */
+/** The download has all of this sale's. */
 const RECEIPTS_SHOWN = 50;
 
 /** @param {unknown} value */
@@ -24,7 +24,7 @@ const jsonFile = (value) => new Blob([`${JSON.stringify(value, null, 2)}\n`], { 
  */
 function showTotals(won, terms) {
   const hammer = won.reduce((sum, { price }) => sum + price, 0);
-  const premium = won.reduce((sum, { price }) => sum + premiumOn(price, terms), 0);
+  const premium = won.reduce((sum, lot) => sum + (lot.premium ?? 0), 0);
   find('#totals').hidden = won.length === 0;
   showStats(find('#totals'), [
     ['Hammer', formatAmount(hammer, terms)],
@@ -87,7 +87,9 @@ export function showAccount(room, sale, bids, stream) {
     }
   });
 
-  offerFile('#save-receipts', `${stream}-receipts.json`, () => jsonFile(receipts()));
+  // Those of an earlier sale in this room would not verify with this one's log.
+  const ofThisSale = () => receipts().filter(({ time }) => time >= (sale.terms?.began_at ?? 0));
+  offerFile('#save-receipts', `${stream}-receipts.json`, () => jsonFile(ofThisSale()));
   find('#remove-receipts').addEventListener('click', () => {
     if (window.confirm('Receipts cannot be fetched again. Remove them?')) bids.receipts?.clear();
     sale.repaint();

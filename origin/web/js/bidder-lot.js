@@ -41,9 +41,10 @@ function obstacle(lot, room, bids) {
 /**
  * @param {number} hammer
  * @param {Sale} terms
+ * @param {number | null} fixed the premium of a sold lot
  */
-function costText(hammer, terms) {
-  const premium = premiumOn(hammer, terms);
+function costText(hammer, terms, fixed) {
+  const premium = fixed ?? premiumOn(hammer, terms);
   return premium > 0 ? `${formatAmount(hammer + premium, terms)} with the buyer’s premium` : '';
 }
 
@@ -68,8 +69,10 @@ export function showLot(room, sale, bids) {
     if (lot.lot !== lastShown) showNote(find('#bid-note'), '');
     lastShown = lot.lot;
 
-    const position = bids.positionIn(lot);
-    const [standing, detail] = standingLines(lot, position);
+    // Without a connection, the page cannot know who leads.
+    const isCurrent = room.state === 'open';
+    const position = isCurrent ? bids.positionIn(lot) : null;
+    const [standing, detail] = isCurrent ? standingLines(lot, position) : ['Not connected', 'Last known price'];
     find('#bidding').dataset.position = position ?? '';
     setText('#standing', standing);
     setText('#standing-detail', lot.warning && lot.state === 'open' ? joined('Fair warning', detail) : detail);
@@ -79,7 +82,7 @@ export function showLot(room, sale, bids) {
     const offer = reason ? null : { lot: lot.lot, amount: lot.minimum };
     button.show(reason || `Bid ${formatAmount(lot.minimum, terms)}`, offer);
     const owed = position === 'leading' || position === 'won' ? lot.price : 0;
-    setText('#cost', costText(offer?.amount ?? owed, terms));
+    setText('#cost', costText(offer?.amount ?? owed, terms, position === 'won' ? lot.premium : null));
 
     const max = bids.maxOf(lot);
     const invitation = max === null ? 'Details and maximum bid' : `Your maximum: ${formatAmount(max, terms)}`;

@@ -3,9 +3,10 @@ import { randomId } from '../sdk/source.js';
 import { pause } from '../sdk/waiting.js';
 import { formatAmount } from './amounts.js';
 import { lotPath } from './clerk-api.js';
-import { SOURCES, UNNAMED, bidderText, joined } from './lot-text.js';
+import { FormDialog } from './form-dialog.js';
+import { SOURCES, UNNAMED, bidderText, counted, joined, leaderText } from './lot-text.js';
 import { sentenceOf } from './room-requests.js';
-import { find, showNote } from './ui.js';
+import { find, setText, showNote } from './ui.js';
 
 /** @import { Lot } from '../sdk/types.js' */
 /** @import { ClerkApi } from './clerk-api.js' */
@@ -20,7 +21,7 @@ const CATALOGUE_WAIT_MS = 10_000;
 /** @type {Partial<Record<string, string>>} */
 const REFUSALS = {
   'unseen-bid': 'The lot stays open: another bid came first. Look, then press again.',
-  'too-low': 'Not taken: another bid came first.',
+  'too-low': 'Not taken: that amount has been bid already.',
 };
 
 /** @param {Lot} lot */
@@ -38,7 +39,11 @@ export class Actions {
    */
   #own = null;
   #note = find('#feedback');
+  /** What the keys that are being worked off have done so far. */
+  #done = /** @type {string[]} */ ([]);
+  #undoDialog = new FormDialog('#undo-dialog');
   #api;
+  #book;
   #sale;
   #desk;
 
@@ -50,7 +55,15 @@ export class Actions {
   constructor(api, book, desk) {
     this.#api = api;
     this.#sale = book.sale;
+    this.#book = book;
     this.#desk = desk;
+    let shown = desk.lot?.lot;
+    this.#sale.watch(() => {
+      // Another clerk has moved on.
+      const isOutdated = desk.lot?.lot !== shown && !this.#note.textContent?.startsWith(`Lot ${desk.lot?.lot} `);
+      if (isOutdated && this.#queued === 0) this.report('');
+      shown = desk.lot?.lot;
+    });
   }
 
   /**
@@ -81,11 +94,15 @@ export class Actions {
   }
 
   /** @param {Seen} seen */
-  hammer({ lot, paddle, isRead }) {
+  hammer(seen) {
+    const { lot, paddle } = seen;
     this.#desk.paddle = '';
     this.#run(async () => {
       requireOpen(lot);
-      if (!isRead) throw new Error(`No hammer: ${JUST_CHANGED}`);
+      if (!(lot.bid === null ? seen.isRead : this.#isKnown(seen))) throw new Error(`No hammer: ${JUST_CHANGED}`);
+      if (paddle && lot.source !== 'floor' && paddle !== lot.leader) {
+        throw new Error(`No hammer: ${bidderText(paddle)} does not lead (${leaderText(lot) || 'no bids'}).`);
+      }
       const subject = lot.source === 'floor' && paddle ? paddle : undefined;
       await this.#changeLot('POST', lot.lot, ['close'], { seq: lot.bid, subject });
       return `Hammer on lot ${lot.lot}.`;
@@ -114,9 +131,33 @@ export class Actions {
         return `Lot ${lot.lot} is open again.`;
       }
       if (lot.bid === null) throw new Error('This lot has no bid to take back. G reopens an earlier lot.');
-      await this.#changeLot('DELETE', lot.lot, ['bids', lot.bid]);
-      return `The bid of ${formatAmount(lot.price, terms)} is taken back.`;
+      const { bid } = lot;
+      const retract = async () => {
+        await this.#changeLot('DELETE', lot.lot, ['bids', bid]);
+        return `The bid of ${formatAmount(lot.price, terms)} is taken back.`;
+      };
+      const maximum = await this.#maximumBehind(lot);
+      if (!maximum) return retract();
+      const whose = joined(bidderText(maximum.subject), maximum.name);
+      setText(
+        '#undo-text',
+        `This bid goes only with the maximum of ${formatAmount(maximum.amount, terms)} (${whose}).`,
+      );
+      this.#undoDialog.open({}, 'keep', async () => this.report(`${await retract()} Its maximum is removed.`));
+      return 'Nothing undone.';
     });
+  }
+
+  /**
+   * The maximum that would go with a lot's leading bid.
+   * @param {Lot} lot
+   */
+  async #maximumBehind(lot) {
+    if (lot.source !== 'max') return undefined;
+    await this.#sale.refresh(lot.lot);
+    const secrets = this.#book.secretsOf(lot);
+    if (secrets?.bid !== lot.bid) throw new Error(`Nothing undone: ${JUST_CHANGED}`);
+    return secrets.maximums.find((maximum) => maximum.goes_with_bid);
   }
 
   /** @param {Seen} seen */
@@ -221,6 +262,7 @@ export class Actions {
    */
   #run(action) {
     const earlier = this.#queued > 0 ? this.#queue : Promise.resolve(true);
+    if (this.#queued === 0) this.#done = [];
     this.#setQueued(this.#queued + 1);
     this.#queue = earlier.then(async (mayGoOn) => {
       const hasSucceeded = mayGoOn && (await this.#attempt(action));
@@ -239,11 +281,14 @@ export class Actions {
   async #attempt(action) {
     const slow = setTimeout(() => showNote(this.#note, 'Waiting for the server…', 'warn'), SLOW_MS);
     try {
-      this.report(await action());
+      const text = await action();
+      this.#done.push(text);
+      this.report(text);
       return true;
     } catch (error) {
       const reason = /** @type {{members?: {reason?: string}}} */ (error).members?.reason;
-      showNote(this.#note, REFUSALS[reason ?? ''] ?? sentenceOf(error));
+      const dropped = this.#queued > 1 ? [`${counted(this.#queued - 1, 'later key')} did nothing.`] : [];
+      showNote(this.#note, [...this.#done, REFUSALS[reason ?? ''] ?? sentenceOf(error), ...dropped].join(' '));
       return false;
     } finally {
       clearTimeout(slow);

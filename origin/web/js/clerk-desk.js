@@ -110,7 +110,9 @@ export class Desk {
 
   /** @param {Lot} lot */
   #standingLines(lot) {
-    const bidder = joined(bidderText(lot.leader), this.#book.nameOfLeader(lot));
+    const secrets = this.#book.secretsOf(lot);
+    const limit = secrets?.over_limit && secrets.leader === lot.leader ? 'OVER THE LIMIT' : null;
+    const bidder = joined(bidderText(lot.leader), this.#book.nameOfLeader(lot), limit);
     if (lot.outcome === 'sold') {
       return ['Sold', lot.leader === UNNAMED ? 'Type the buyer’s paddle, then Enter' : bidder];
     }

@@ -6,7 +6,7 @@ import { LotList } from './lot-list.js';
 import { OUTCOMES, SOURCES, UNNAMED, bidderText, joined } from './lot-text.js';
 import { mark } from './lot-view.js';
 import { amountCell, cell, lotTableRow } from './table.js';
-import { element, find, showStats } from './ui.js';
+import { element, find, setText, showStats } from './ui.js';
 
 /** @import { Room } from '../sdk/headwater.js' */
 /** @import { Lot, Sale } from '../sdk/types.js' */
@@ -23,14 +23,33 @@ function showFigures(book, terms) {
   const offered = book.sale.lots.filter(({ outcome }) => outcome === 'sold' || outcome === 'unsold');
   const sold = offered.filter(({ outcome }) => outcome === 'sold');
   const hammer = sold.reduce((sum, { price }) => sum + price, 0);
-  const premium = sold.reduce((sum, lot) => sum + (book.secretsOf(lot)?.premium ?? 0), 0);
+  const premium = sold.reduce((sum, lot) => sum + (lot.premium ?? 0), 0);
   showStats(find('#figures'), [
     ['Lots sold', `${sold.length} of ${offered.length}`],
     ['To internet bids', String(sold.filter(({ source }) => source === 'online').length)],
+    ['To maximums', String(sold.filter(({ source }) => source === 'max').length)],
     ['Hammer total', formatAmount(hammer, terms)],
     ['Buyer’s premium', formatAmount(premium, terms)],
     ['Total', formatAmount(hammer + premium, terms)],
   ]);
+}
+
+/**
+ * Plays a clip whose link is clicked, with the clerk's token.
+ * @param {Room} room
+ * @param {string | null} token
+ */
+function playClips(room, token) {
+  const [dialog, video] = [find('#clip-dialog', HTMLDialogElement), find('#clip', HTMLVideoElement)];
+  find('#outcomes').addEventListener('click', (event) => {
+    const link = event.target;
+    if (!(link instanceof HTMLAnchorElement) || !link.dataset.clip) return;
+    event.preventDefault();
+    setText('#clip-title', `Lot ${link.dataset.clip}`);
+    video.src = withQuery(`${room.node ?? window.location.origin}${link.pathname}${link.search}`, { token });
+    dialog.showModal();
+  });
+  dialog.addEventListener('close', () => video.pause());
 }
 
 /**
@@ -47,11 +66,10 @@ export function showResults(room, api, book, { stream, token }) {
   /** @param {Lot} lot */
   const clipLink = (lot) => {
     const clip = book.secretsOf(lot)?.clip;
-    if (!clip || !room.node) return '';
-    const url = new URL(clip, room.node);
-    // The token goes to no other host.
-    const href = withQuery(url.href, { token: url.origin === new URL(room.node).origin ? token : null });
-    return element('a', { href, target: '_blank', rel: 'noopener', 'aria-label': `Clip of lot ${lot.lot}` }, 'Clip');
+    // Without the clerk's token, since this link is passed on.
+    return clip
+      ? element('a', { href: clip, 'data-clip': lot.lot, 'aria-label': `Clip of lot ${lot.lot}` }, 'Clip')
+      : '';
   };
 
   /** @param {Lot} lot */
@@ -64,7 +82,7 @@ export function showResults(room, api, book, { stream, token }) {
       cell(lot.leader === UNNAMED ? element('button', naming, 'Name the buyer') : buyerText(lot)),
       cell(isSold && lot.source ? SOURCES[lot.source] : ''),
       amountCell(isSold ? lot.price : null, terms),
-      amountCell(isSold ? book.secretsOf(lot)?.premium : null, terms),
+      amountCell(lot.premium, terms),
       cell(clipLink(lot)),
     );
   };
@@ -81,6 +99,7 @@ export function showResults(room, api, book, { stream, token }) {
     if (sale.terms && !find('#results').hidden) showFigures(book, sale.terms);
     list.show();
   });
+  playClips(room, token);
   offerFile('#save-results', `${stream}-results.csv`, () => api.file('results.csv'));
   offerFile('#save-semicolons', `${stream}-results.csv`, () => api.file('results.csv?separator=semicolon'));
   offerFile('#save-log', `${stream}-private-log.ndjson`, () => api.file('log?private=1'));

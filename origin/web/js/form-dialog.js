@@ -48,7 +48,7 @@ export class FormDialog {
     showNote(this.#note, '');
     this.#dialog.showModal();
     this.field(focused).focus();
-    this.field(focused).select();
+    if (this.field(focused) instanceof HTMLInputElement) this.field(focused).select();
   }
 
   /**

@@ -115,6 +115,7 @@ export interface Maximum {
   name: string | null;
   amount: number;
   has_bid: boolean;
+  goes_with_bid: boolean;
 }
 
 /** A lot with what only a clerk may know. */
@@ -126,7 +127,7 @@ export interface ClerkLot extends Lot {
   maximums: Maximum[];
   /** The standing bids, newest first. */
   history: { seq: number; subject: string | null; amount: number; source: BidSource }[];
-  premium: number | null;
+  over_limit: boolean;
   clip: string | null;
 }
 

@@ -226,6 +226,8 @@ export interface Sale {
   lots: number;
   /** Changes when the catalogue must be fetched again. */
   catalogue: number;
+  /** Earlier receipts are not this sale's. */
+  began_at: number;
 }
 
 export type BidSource = 'online' | 'floor' | 'phone' | 'max';
@@ -257,6 +259,8 @@ export interface Lot {
   warning: boolean;
   currency: string;
   extend_by: number | null;
+  /** The buyer's premium, once it is sold. */
+  premium: number | null;
   /** Of two versions of a lot, the higher is newer. */
   revision: number;
 }

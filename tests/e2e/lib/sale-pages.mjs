@@ -110,6 +110,24 @@ export class Clerk extends SalePage {
     await this.shows({ '#price': euros(amount), '#standing': keys.endsWith('t') ? 'Telephone bid' : 'Floor bid' });
   }
 
+  /**
+   * Holds the next hammer's request until the page's function `first` is done, or loses its answer. This is done in the
+   * page, since a route of Playwright's can miss a request that follows it at once.
+   */
+  meddleWithHammer(how) {
+    return this.page.evaluate(({ first, losesAnswer }) => {
+      const { fetch } = window;
+      window.fetch = async (url, options) => {
+        if (!String(url).endsWith('/close')) return fetch(url, options);
+        window.fetch = fetch;
+        if (first) await window[first]();
+        const response = await fetch(url, options);
+        if (losesAnswer) throw new TypeError('Failed to fetch');
+        return response;
+      };
+    }, how);
+  }
+
   async hammer(price, paddle = '') {
     await this.reads(price);
     await this.keys(`${paddle}h`, /^Hammer on lot/);

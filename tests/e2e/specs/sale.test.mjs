@@ -271,6 +271,8 @@ step('bids are taken back, a floor buyer is named, and maximums answer', async (
   await clerk.next('3');
   await ben.bid(110);
   await ben.shows({ '#standing': 'You are outbid', '#price': '€120' });
+  await clerk.reads(120);
+  await clerk.keys('99h', /^No hammer: Paddle 99 does not lead/);
   await clerk.hammer(120);
   await expectSold('3', '77', 'max', 120);
 
@@ -281,6 +283,10 @@ step('bids are taken back, a floor buyer is named, and maximums answer', async (
   await ben.leaveMax('200', 200);
   await ben.closeSheet();
   await clerk.shows({ '#book': 'Paddle 12Ann Example€240Paddle 34Ben Müller€200' });
+  await clerk.reads(220);
+  await clerk.keys('u', 'Nothing undone.');
+  await clerk.shows({ 'dialog[open] #undo-text': /maximum of €200 \(Paddle 34/ });
+  await clerk.page.keyboard.press('Enter');
   await clerk.hammer(220);
   await expectSold('4', ANN, 'max', 220);
 });
@@ -350,13 +356,12 @@ step('the hammer falls on no bid that the clerk has not seen', async () => {
   await clerk.keys('w', 'Fair warning on lot 10A.');
 
   // A bid overtakes the hammer on its way to the server.
-  const overtake = (route) => ben.bid(120).then(() => route.fallback());
-  await page.route('**/close', overtake, { times: 1 });
+  await page.exposeFunction('overtake', () => ben.bid(120));
+  await clerk.meddleWithHammer({ first: 'overtake' });
   await clerk.keys('h', /^The lot stays open: another bid came first/);
 
   // The answer to the next hammer is lost, and the console's repeat gets it.
-  const loseAnswer = (route) => route.fetch().then(() => route.abort());
-  await page.route('**/close', loseAnswer, { times: 1 });
+  await clerk.meddleWithHammer({ losesAnswer: true });
   await clerk.hammer(120);
   await expectSold('10A', BEN, 'online', 120);
 });
@@ -475,5 +480,7 @@ step('after a reload each bidder has the lots won, and receipts with which the l
     run('room', 'verify', log, '--receipt', receipts, '--keys', keys);
   }
   await checkPage(ben, 'bidder-account');
+  await ben.page.evaluate(() => Object.assign(window.headwater.room, { token: 'no longer valid' }));
+  await ben.shows({ '#standing': 'Not connected', '#bid': 'Not connected' });
   for (const { page } of [clerk, ann, board]) assert.deepEqual(page.failures, []);
 });
