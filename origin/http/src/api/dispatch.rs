@@ -58,7 +58,7 @@ impl Group {
             return preflight().await;
         }
         let decoded = percent_decode_str(parts.uri.path()).decode_utf8_lossy();
-        let Some((path, values)) = self.template_of(&parts.method, &decoded) else {
+        let Some((path, values)) = self.template_of(&parts, &decoded) else {
             return if is_options {
                 StatusCode::NO_CONTENT.into_response()
             } else {
@@ -81,13 +81,21 @@ impl Group {
     }
 
     /// Of `lots/{lot}` and `lots/{lot}/close`, the longer applies where both fit.
-    fn template_of(&self, method: &Method, path: &str) -> Option<(&'static str, template::Values)> {
-        let applies = |operation: &&Arc<Operation>| {
-            !operation.yields_other_methods || operation.method == method
+    fn template_of(&self, parts: &Parts, path: &str) -> Option<(&'static str, template::Values)> {
+        let longest = |is_candidate: &dyn Fn(&Operation) -> bool| {
+            let candidates = self.operations.iter().filter(|operation| is_candidate(operation));
+            let fitting =
+                candidates.filter_map(|known| Some((known, template::bind(known.path, path)?)));
+            fitting.max_by_key(|(known, _)| known.path.len())
         };
-        let templates = self.operations.iter().filter(applies).map(|operation| operation.path);
-        let fitting = templates.filter_map(|known| Some((known, template::bind(known, path)?)));
-        fitting.max_by_key(|(known, _)| known.len())
+        let mut found = longest(&|_| true)?;
+        let has_body = parts.headers.contains_key(CONTENT_TYPE);
+        let may_be_for_name =
+            parts.method == Method::POST || parts.method == Method::PUT && has_body;
+        if found.0.yields_to_names && found.0.method != parts.method && may_be_for_name {
+            found = longest(&|operation| operation.method == parts.method).unwrap_or(found);
+        }
+        Some((found.0.path, found.1))
     }
 
     fn at(&self, path: &'static str) -> impl Iterator<Item = &Arc<Operation>> {

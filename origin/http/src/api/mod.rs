@@ -49,7 +49,7 @@ pub struct Operation {
     /// Of a body that it takes in place of JSON.
     other_input: Option<&'static str>,
     needs_body: bool,
-    yields_other_methods: bool,
+    yields_to_names: bool,
     failures: &'static [u16],
     input: fn(&mut SchemaGenerator) -> Option<Schema>,
     output: fn(&mut SchemaGenerator) -> Vec<Answer>,
@@ -98,7 +98,7 @@ impl<S: Send + Sync + 'static> Scope<'_, S> {
             media_type: "application/octet-stream",
             other_input: None,
             needs_body: true,
-            yields_other_methods: false,
+            yields_to_names: false,
             failures: &[],
             input: B::describe,
             output: O::describe,
@@ -148,9 +148,10 @@ impl Operation {
         self
     }
 
-    /// For another method its path belongs to a shorter template, whose last name takes the rest.
-    pub fn yields_other_methods(&mut self) -> &mut Self {
-        self.yields_other_methods = true;
+    /// A `POST`, or a `PUT` with a body, that it does not take goes to a shorter template, as part of
+    /// that one's last name.
+    pub fn yields_to_names(&mut self) -> &mut Self {
+        self.yields_to_names = true;
         self
     }
 

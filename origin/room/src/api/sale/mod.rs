@@ -89,7 +89,7 @@ fn of_lot(operation: &mut Operation) -> &mut Operation {
 
 /// Outside a sale, such a path may be a lot's name.
 fn below_lot(operation: &mut Operation) -> &mut Operation {
-    of_lot(operation).yields_other_methods()
+    of_lot(operation).yields_to_names()
 }
 
 /// The caller, if it has the right `clerk` in the room or is an operator.

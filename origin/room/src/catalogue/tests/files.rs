@@ -1,3 +1,5 @@
+//! Catalogues as spreadsheets save them.
+
 use super::*;
 
 const CLEAN: &str = "lot,title,estimate_low,estimate_high,reserve\n\

@@ -1,3 +1,5 @@
+//! Catalogues and changes in JSON.
+
 use serde_json::json;
 
 use super::*;

@@ -1,3 +1,5 @@
+//! What holds for any catalogue and any bytes.
+
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::RngSeed;

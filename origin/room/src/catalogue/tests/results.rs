@@ -1,3 +1,5 @@
+//! The results as a spreadsheet reads them.
+
 use super::*;
 
 fn written(row: ResultRow, currency: &str, dialect: Dialect) -> String {

@@ -1,3 +1,5 @@
+//! Amounts, times and names as people write them.
+
 use super::*;
 
 fn with_start(currency: &str, cell: &str) -> Result<Catalogue, Vec<Mistake>> {
