@@ -112,6 +112,7 @@ async function sale(api: Api) {
   ok(await api.DELETE('/api/v1/rooms/{stream}/-/lots/{lot}', lot('3')));
   const { lots } = ok(await api.GET('/api/v1/rooms/{stream}/-/lots', { params: room }));
   assert.deepEqual([lots[0]?.premium, lots[1]?.state, lots[2]?.outcome], [2_700, 'open', 'withdrawn']);
+  assert.equal(lots[0]?.clip, null, 'the stream was not recorded');
   assert.equal(ok(await api.GET('/api/v1/rooms/{stream}', { params: room })).lots[0]?.price, 12_000);
   assert.match(ok(await api.GET('/api/v1/rooms/{stream}/-/results.csv', { params: room, parseAs: 'text' })), /sold,12/);
 }

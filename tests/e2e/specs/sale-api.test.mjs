@@ -21,10 +21,11 @@ const TERMS = { currency: 'EUR', increments: [{ from: 0, step: 1_000 }], premium
 let origin, near, far, hooks, publisher, clerk, ann, bob, feeds;
 const at = (node, claims) => new Caller(node.url, STREAM, { play: STREAM, ...claims });
 const receipts = [];
+const storage = scratchFolder();
 
 before(async () => {
   hooks = await serve(() => ({}));
-  const shared = { RUST_LOG: 'debug', HEADWATER_RECORD: `[{streams="**",to="${scratchFolder()}"}]` };
+  const shared = { RUST_LOG: 'debug', HEADWATER_RECORD: `[{streams="**",to="${storage}"}]` };
   const env = {
     ...shared,
     HEADWATER_AUTH__KEYS: `[{secret="${SECRET}"}]`,
@@ -208,6 +209,17 @@ test('Python reads the results, and a lot’s clip plays', async () => {
   );
   assert.equal(rows[2].clip, '');
   assert.ok(checksums(`-i ${rows[0].clip}&token=${ann.token}`).length > 10);
+});
+
+test('the results keep their links while the recordings’ storage fails', async () => {
+  await publisher.kill();
+  const link = async () => (await clerk.must('GET', 'lots/1')).clip;
+  const [working, folder] = [await link(), path.join(storage, STREAM)];
+  fs.renameSync(folder, `${folder}-away`);
+  // A link to itself cannot be listed.
+  fs.symlinkSync(folder, folder);
+  assert.equal((await fetch(`${near.url}/api/v1/recordings?stream=${STREAM}`)).status, 503);
+  assert.equal(await link(), working);
 });
 
 test('a corrected file keeps sold lots and absent columns, and warns of what may be lost', async () => {

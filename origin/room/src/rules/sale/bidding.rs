@@ -68,6 +68,13 @@ pub(super) enum Cause {
     Clerk,
 }
 
+/// What a retraction has taken back.
+pub(super) struct Retracted {
+    pub(super) bids: Vec<StandingBid>,
+    /// The entry and the paddle of a maximum that has gone with them.
+    pub(super) maximum: Option<(u64, String)>,
+}
+
 /// The higher wins, and of equal amounts the earlier.
 type Strength = (u64, Reverse<u64>);
 
@@ -188,12 +195,8 @@ impl Bidding {
         last.or(self.base.as_mut()).into_iter().for_each(|bid| paddle.clone_into(&mut bid.paddle));
     }
 
-    /// Takes back the newest round, if entry `seq` is in it. Returns its bids, and the entry and paddle
-    /// of the maximum that has gone with them.
-    pub(super) fn retract_round(
-        &mut self,
-        seq: u64,
-    ) -> Option<(Vec<StandingBid>, Option<(u64, String)>)> {
+    /// Takes back the newest round, if entry `seq` is in it.
+    pub(super) fn retract_round(&mut self, seq: u64) -> Option<Retracted> {
         let names_it = |round: &mut Round| {
             round.maximum == Some(seq) || round.bids.iter().any(|bid| bid.seq == seq)
         };
@@ -203,7 +206,8 @@ impl Bidding {
         for used in self.maximums.values_mut().flatten() {
             used.first_bid.take_if(|first| bids.iter().any(|bid| bid.seq == *first));
         }
-        Some((bids, maximum.and_then(|seq| Some((seq, self.remove_maximum(seq)?)))))
+        let maximum = maximum.and_then(|seq| Some((seq, self.remove_maximum(seq)?)));
+        Some(Retracted { bids, maximum })
     }
 
     /// Takes back the maximum of entry `seq`, if it counts and has not bid. Returns its paddle.

@@ -1,6 +1,6 @@
 //! Which bids and maximums a sale takes, and which it takes back.
 
-use super::bidding::{Cause, StandingBid};
+use super::bidding::{Cause, Retracted, StandingBid};
 use super::{Accepted, Bid, FLOOR, Identity, Journal, Sale, SaleLot, SaleRefusal, Source};
 use crate::rules::Refusal;
 
@@ -163,7 +163,9 @@ impl Sale {
     ) -> Result<u64, Refusal> {
         let lot = self.lots.get_mut(name).ok_or(Refusal::NotFound)?;
         lot.require_unclosed()?;
-        let (own, paddles) = if let Some((bids, maximum)) = lot.bidding.retract_round(seq) {
+        let (own, paddles) = if let Some(Retracted { bids, maximum }) =
+            lot.bidding.retract_round(seq)
+        {
             let own = journal.retraction(name, &bids, maximum.as_ref().map(|(seq, _)| *seq));
             (lot.warning, lot.revision) = (false, own);
             let bidders = bids.into_iter().chain(lot.bidding.leading().cloned());
