@@ -51,10 +51,13 @@ async function measureBids() {
 
 /** From the request for the page until its button has the amount, with an empty cache. */
 async function readyAfter(browser, url) {
-  const page = await open(browser, 'sale-ready', 'about:blank', { viewport: SIZES.phone });
-  await page.goto(url, { waitUntil: 'commit' });
-  const isReady = () => /^Bid.*\d/s.test(document.querySelector('#bid')?.textContent.trim()) && performance.now();
-  const milliseconds = await (await page.waitForFunction(isReady, null, { polling: 10 })).jsonValue();
+  const before = () => {
+    new MutationObserver(() => {
+      if (/^Bid .*\d/.test(document.querySelector('#bid')?.textContent)) window.readyAt ??= performance.now();
+    }).observe(document, { subtree: true, childList: true });
+  };
+  const page = await open(browser, 'sale-ready', url, { viewport: SIZES.phone, before });
+  const milliseconds = await until('the page is ready', () => page.evaluate(() => window.readyAt));
   await page.context().close();
   return milliseconds;
 }

@@ -162,6 +162,16 @@ impl Feed {
         self.get(*self.topics.get(topic)?)
     }
 
+    /// The terms of a sale, and its current lot if that is open.
+    pub(crate) fn current_of_sale(&self) -> impl Iterator<Item = &Message> {
+        let terms = self.state_of(SALE_TOPIC);
+        let current = terms.and_then(|terms| {
+            let terms: serde_json::Value = serde_json::from_str(&terms.text).ok()?;
+            self.state_of(&sale_lot_topic(terms["current"].as_str()?))
+        });
+        terms.into_iter().chain(current.filter(|lot| !lot.is_of_idle_lot()))
+    }
+
     /// Whether the newest message about a sale's lot has it open.
     pub(crate) fn shows_open(&self, topic: &str) -> bool {
         self.state_of(topic).is_some_and(|message| !message.is_of_idle_lot())

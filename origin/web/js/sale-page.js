@@ -1,5 +1,6 @@
 // What the three pages of a sale share: the room, its connection, and what a listener may fetch.
 import { Room } from '/sdk/headwater.js';
+import { nextEvent, pause } from '../sdk/waiting.js';
 import { playerAttributes } from './address.js';
 import { bidderText } from './lot-text.js';
 import { addPlayer, guestName, on } from './room-page.js';
@@ -11,6 +12,8 @@ import { find, setText, showNote, showPill } from './ui.js';
 
 /** These pages show nothing that waits for the video. */
 const IMMEDIATE = ['sale', 'lot', 'bid', 'retraction', 'standing', 'book', 'synced'];
+const VIDEO_DELAY_MAX_MS = 1000;
+const PAINT_MS = 50;
 const LOTS_PER_REQUEST = 500;
 
 /**
@@ -24,7 +27,7 @@ export function joinSale(page) {
   // The clerk sits within earshot of the microphone.
   if (page === 'clerk' && !query.has('muted')) query.set('muted', '1');
   const attributes = playerAttributes(stream, query);
-  const player = page === 'board' ? undefined : addPlayer(attributes);
+  const player = page === 'board' ? undefined : addPlayer({ ...attributes, src: null });
   const { src, token, servers } = attributes;
   const name = query.get('name') ?? (page === 'sale' && !token ? guestName() : null);
   const room = new Room({ src, token, name, player, servers: servers?.split(','), immediate: IMMEDIATE });
@@ -32,6 +35,7 @@ export function joinSale(page) {
   window.headwater = { page, stream, players: player ? [{ element: player }] : [], room };
   showConnection(room, page === 'sale');
   showTitle(room);
+  if (player) afterFirstPaint(room).then(() => player.setAttribute('src', src));
 
   /**
    * Fetches a path below the room's own, as its listener.
@@ -88,6 +92,15 @@ function showConnection(room, showsPaddle) {
       showPill(pill, 'Reconnecting', 'busy');
     }
   });
+}
+
+/**
+ * Starting a player takes a phone a while, and the bid button comes first.
+ * @param {Room} room
+ */
+async function afterFirstPaint(room) {
+  await nextEvent(room, ['synced'], AbortSignal.timeout(VIDEO_DELAY_MAX_MS));
+  await pause(PAINT_MS);
 }
 
 /** @param {Room} room */

@@ -40,6 +40,8 @@ export class SaleState {
       this.isSynced = true;
       this.#fetchCurrent();
       this.repaint();
+      // Only now, so that the catalogue does not hold up the lot that is being sold.
+      if (this.terms) this.reload();
     });
   }
 
@@ -81,7 +83,7 @@ export class SaleState {
   }
 
   /**
-   * Calls `view` after changes, at most once a frame, and only while the state is whole.
+   * Calls `view` after changes, at most once a frame, and only once the lot to show is known.
    * @param {() => void} view
    */
   watch(view) {
@@ -94,7 +96,8 @@ export class SaleState {
     requestAnimationFrame(() => {
       this.#isPaintDue = false;
       const lacksCurrent = Boolean(this.terms?.current) && !this.current && !this.hasCatalogue;
-      if (this.isSynced && !lacksCurrent) for (const view of this.#views) view();
+      const canShow = this.isSynced ? !lacksCurrent : this.current?.state === 'open';
+      if (canShow) for (const view of this.#views) view();
     });
   }
 
@@ -131,8 +134,8 @@ export class SaleState {
   #takeTerms(terms) {
     const isNewCatalogue = terms.catalogue !== this.terms?.catalogue;
     this.terms = terms;
-    if (isNewCatalogue) this.reload();
     if (this.isSynced) this.#fetchCurrent();
+    if (this.isSynced && isNewCatalogue) this.reload();
     this.repaint();
   }
 

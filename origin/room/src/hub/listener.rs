@@ -19,6 +19,9 @@ use crate::sealed;
 /// About as much as is written to a client at once.
 const BATCH_BYTES_MAX: usize = 32 << 10;
 
+/// An introduction of more messages begins with a sale's terms and current lot, which then come twice.
+const PREVIEW_FROM: usize = 100;
+
 /// Receives a room's messages. It holds no queue: one that falls out of the history gets a `gap`.
 pub struct Listener {
     hub: Arc<Hub>,
@@ -211,9 +214,14 @@ impl Listener {
                 true => seen.insert(message.cursor.seq),
                 false => !message.is_deletion(),
             };
+            let introduction = feed.introduction();
+            // Out of their order, so nobody may resume from these.
+            let preview = (introduction.len() > PREVIEW_FROM).then(|| feed.current_of_sale());
+            let preview = preview.into_iter().flatten();
             let messages = gap
                 .into_iter()
-                .chain(feed.introduction().iter().filter(is_new).map(copy))
+                .chain(preview.map(|message| (Cursor::default(), message.text.clone())))
+                .chain(introduction.iter().filter(is_new).map(copy))
                 .chain([mark("synced", newest)])
                 .collect();
             self.cursor = Some(newest);

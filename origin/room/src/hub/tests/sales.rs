@@ -189,6 +189,16 @@ async fn a_large_catalogue_passes_a_relay_and_a_new_listener_gets_only_the_open_
 }
 
 #[tokio::test(start_paused = true)]
+async fn among_many_open_lots_the_current_one_comes_first_and_none_is_left_out() {
+    let timed = |number: usize| Listing { opens_at: Some(1), ..listing(&number.to_string()) };
+    let world = begin((1..=1_600).map(timed).collect()).await;
+    on_lot(&world, "800", LotCommand::Open).await;
+    let introduction = heard(&mut listen(&world, RELAY, "ann")).await;
+    assert_eq!([&introduction[0]["current"], &introduction[1]["lot"]], ["800"; 2]);
+    assert_eq!(introduction.len(), 2 + 1_600 + 2);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_repeat_acts_once_and_gets_the_same_signed_receipt_also_after_a_restart() {
     let world = begin(vec![listing("1")]).await;
     let first = send(&world, RELAY, "ann", ("max-bid", "1", 300)).await;
