@@ -12,7 +12,7 @@ import { OUT, percentile, until } from '../e2e/lib/wait.mjs';
 
 const LOADTEST = path.join(path.dirname(BINARY), 'headwater-loadtest');
 const REPORT = path.join(OUT, 'sale-bids.json');
-const ROUNDS = 3;
+const ROUNDS = 9;
 const VISITS = 10;
 const env = { HEADWATER_ROOMS__GUESTS: 'load/**', HEADWATER_ROOMS__SUBJECT_RATE: '0', RUST_LOG: 'warn' };
 
@@ -22,7 +22,7 @@ async function acceptedPerSecond(binary, more) {
   try {
     const servers = nodes.map(({ url }) => url).join();
     const args = ['room', '--server', servers, '--bidders', '200', '--lots', '200', '--bid-rate', '0', ...more];
-    await promisify(execFile)(LOADTEST, [...args, '--json', REPORT]);
+    await promisify(execFile)(LOADTEST, [...args, '--hold', '5s', '--json', REPORT]);
     const { bids } = JSON.parse(fs.readFileSync(REPORT, 'utf8'));
     return (bids.per_second * bids.accepted) / bids.latency.count;
   } finally {
@@ -38,13 +38,16 @@ async function measureBids() {
   ];
   const rates = cases.map(() => []);
   for (let round = 1; round <= ROUNDS; round += 1) {
-    for (const [index, [, binary, more]] of cases.entries()) rates[index].push(await acceptedPerSecond(binary, more));
+    // The cases take turns to go first, since a shared machine's speed drifts.
+    for (const index of cases.map((_, at) => (at + round) % cases.length)) {
+      rates[index].push(await acceptedPerSecond(...cases[index].slice(1)));
+    }
     console.log(`round ${round}: ${rates.map((all) => Math.round(all.at(-1))).join(', ')} accepted bids a second`);
   }
-  const medians = rates.map((all) => percentile(all, 0.5));
+  const means = rates.map((all) => all.reduce((sum, rate) => sum + rate) / ROUNDS);
   for (const [index, [name]] of cases.entries()) {
     console.log(
-      `${name}: ${Math.round(medians[index])} a second, ${(medians[index] / medians[0]).toFixed(2)} of the release's`,
+      `${name}: ${Math.round(means[index])} a second, ${(means[index] / means[0]).toFixed(2)} of the release's`,
     );
   }
 }
