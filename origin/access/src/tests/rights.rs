@@ -1,6 +1,6 @@
 //! What a key set's tokens may do, by their audience.
 
-use super::services::Services;
+use super::services::{Services, with_webhook};
 use super::*;
 use crate::SaleRights;
 
@@ -108,5 +108,32 @@ async fn a_clerk_is_named_by_this_services_tokens_and_an_unreadable_limit_is_ref
     {
         let refusal = sale_rights(&origin, SECRET, json!({ "room": "bid", member: value })).await;
         assert!(refusal.unwrap_err().contains(member));
+    }
+}
+
+fn request_for_room(query: &str) -> AccessRequest {
+    AccessRequest { protocol: Protocol::Room, ..request(Action::Play, "cam", query) }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_webhook_that_fails_or_garbles_a_bidder_neither_admits_nor_disowns_it() {
+    let (origin, _) = with_webhook(|question| match question["token"].as_str()? {
+        "good" => Some((200, r#"{"room": ["bid"], "paddle": 12, "bid_limit": 500}"#)),
+        "limit" => Some((200, r#"{"room": ["bid"], "bid_limit": "500"}"#)),
+        "paddle" => Some((200, r#"{"room": ["bid"], "paddle": 1.5}"#)),
+        "stranger" => Some((403, "")),
+        "broken" => Some((500, "")),
+        _ => None,
+    });
+    let confirm = async |token| origin.confirm(&request_for_room(&format!("token={token}"))).await;
+    let grant = confirm("good").await.unwrap().unwrap();
+    let rights = origin.sale_rights(&request_for_room("token=good"), &grant);
+    assert_eq!((rights.paddle.as_deref(), rights.bid_limit), (Some("12"), Some(500)));
+    assert!(confirm("stranger").await.unwrap().is_none());
+    for (token, cause) in
+        [("limit", "`bid_limit`"), ("paddle", "`paddle`"), ("broken", "500"), ("silent", "webhook")]
+    {
+        let refusal = confirm(token).await.unwrap_err();
+        assert!(refusal.to_string().contains(cause), "{token}: {refusal}");
     }
 }
