@@ -39,33 +39,38 @@ fn unavailable(why: impl ToString) -> Refused {
     Refused::new(Refused::UNAVAILABLE, why.to_string())
 }
 
+fn unreadable(error: serde_json::Error) -> Refused {
+    unavailable(format!("an entry of the room's log is not JSON ({error})"))
+}
+
 impl Export {
     async fn next(&mut self) -> Result<Option<Vec<u8>>, Refused> {
         let Some(entries) = self.reader.next().await.map_err(unavailable)? else { return Ok(None) };
         Ok(Some(match &self.edition {
             Edition::Stored => entries,
             Edition::Private(proof) => self.hub.with_private(&self.room, &entries, proof).await?,
-            Edition::Bidders => for_bidders(&entries),
+            Edition::Bidders => for_bidders(&entries).map_err(unreadable)?,
         }))
     }
 }
 
 /// Leaves of each vote and ban of version 1 only its place in the chain.
-pub(crate) fn for_bidders(entries: &[u8]) -> Vec<u8> {
+pub(crate) fn for_bidders(entries: &[u8]) -> serde_json::Result<Vec<u8>> {
     let mut text = Vec::with_capacity(entries.len());
     for line in chain::lines(entries) {
         let has = |member: &str| memmem::find(line, member.as_bytes()).is_some();
         let personal = (has(r#""kind":"vote""#) || has(r#""kind":"ban""#))
-            .then(|| serde_json::from_slice::<Value>(line).unwrap_or_default());
+            .then(|| serde_json::from_slice::<Value>(line))
+            .transpose()?;
         match personal.filter(|entry| entry["v"].as_u64() <= Some(VERSION)) {
             Some(entry) => {
-                let stub = json!({ "seq": entry["seq"], "previous": entry["previous"], "hash": entry["hash"] });
-                text.extend(format!("{stub}\n").bytes());
+                let link = json!({ "seq": entry["seq"], "previous": entry["previous"], "hash": entry["hash"] });
+                text.extend(format!("{link}\n").bytes());
             }
             None => text.extend_from_slice(line),
         }
     }
-    text
+    Ok(text)
 }
 
 /// If entries are missing beyond the part that is read first, the response breaks off.

@@ -83,6 +83,8 @@ pub(crate) struct Feed {
     topics: HashMap<String, Position>,
     /// The topics that are lots of a sale.
     sale_lots: usize,
+    /// Lots and bids before this entry are an earlier sale's.
+    pub(crate) sale_first_seq: u64,
     /// Messages up to here may be missing.
     pub(crate) evicted: Position,
     pub(crate) newest: Cursor,
@@ -100,7 +102,12 @@ impl Feed {
         }
         self.newest = Cursor { position, seq: self.newest.seq.max(message.cursor.seq) };
         match &message.effect {
-            Effect::State(topic) => self.set_topic(topic, position),
+            Effect::State(topic) => {
+                self.set_topic(topic, position);
+                if topic == SALE_TOPIC {
+                    self.forget_earlier_sale(&message.text);
+                }
+            }
             Effect::Deletes(deleted) => {
                 let topic = question_topic(*deleted);
                 self.topics.remove(&topic);
@@ -146,6 +153,28 @@ impl Feed {
             outdated.filter(|at| self.history.front().is_none_or(|(first, _)| at < first))
         {
             self.messages.remove(&outdated);
+        }
+    }
+
+    /// Once `terms` are a later sale's, no lot of an earlier one is current.
+    fn forget_earlier_sale(&mut self, terms: &str) {
+        #[derive(Deserialize)]
+        struct Terms {
+            first_seq: u64,
+        }
+        let first = serde_json::from_str(terms).map_or(0, |terms: Terms| terms.first_seq);
+        if first <= self.sale_first_seq {
+            return;
+        }
+        self.sale_first_seq = first;
+        let is_earlier = |topic: &String, at: &mut Position| {
+            topic.starts_with(SALE_LOT)
+                && self.messages.get(at).is_none_or(|lot| lot.cursor.seq < first)
+        };
+        let earlier: Vec<_> = self.topics.extract_if(is_earlier).map(|(_, at)| at).collect();
+        self.sale_lots -= earlier.len();
+        for at in earlier.iter().filter(|at| **at <= self.evicted) {
+            self.messages.remove(at);
         }
     }
 
@@ -196,9 +225,11 @@ impl Feed {
     pub(crate) fn introduction(&self) -> Vec<Arc<Message>> {
         let mut recent = 0;
         let is_wanted = |message: &&Arc<Message>| {
-            recent += usize::from(message.effect == Effect::History);
+            let is_of_earlier_sale = message.is_entry && message.cursor.seq < self.sale_first_seq;
+            let is_history = message.effect == Effect::History && !is_of_earlier_sale;
+            recent += usize::from(is_history);
             self.is_current(message) && !message.is_of_idle_lot()
-                || message.effect == Effect::History && recent <= RECENT_MAX
+                || is_history && recent <= RECENT_MAX
         };
         let mut wanted: Vec<_> = self.messages.values().rev().filter(is_wanted).cloned().collect();
         wanted.reverse();

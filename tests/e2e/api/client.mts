@@ -115,6 +115,13 @@ async function sale(api: Api) {
   assert.equal(lots[0]?.clip, null, 'the stream was not recorded');
   assert.equal(ok(await api.GET('/api/v1/rooms/{stream}', { params: room })).lots[0]?.price, 12_000);
   assert.match(ok(await api.GET('/api/v1/rooms/{stream}/-/results.csv', { params: room, parseAs: 'text' })), /sold,12/);
+  const bidder = { params: { path: { ...room.path, paddle: '12' } }, body: { name: 'Ann', bid_limit: 50_000 } };
+  ok(await api.PUT('/api/v1/rooms/{stream}/-/bidders/{paddle}', bidder));
+  const { bidders } = ok(await api.GET('/api/v1/rooms/{stream}/-/bidders', { params: room }));
+  assert.deepEqual([bidders[0]?.name, bidders[0]?.committed], ['Ann', 12_000]);
+  ok(await api.POST('/api/v1/rooms/{stream}/-/lots/{lot}/pass', lot('2')));
+  assert.equal(ok(await api.POST('/api/v1/rooms/{stream}/-/sale/next', { params: room })).sale, 2);
+  assert.equal(ok(await api.GET('/api/v1/rooms/{stream}/-/sale/earlier', { params: room })).sales[0]?.sold, 1);
 }
 
 async function cluster(api: Api, { stream, relay }: Scene) {

@@ -234,6 +234,29 @@ test('a corrected file keeps sold lots and absent columns, and warns of what may
   assert.deepEqual(cleared.warnings, ['these lots lose their reserve: 3']);
 });
 
+test('after the next sale has begun, the first has the same results and the log still verifies', async () => {
+  await clerk.must('PUT', 'bidders/012', { name: 'Ann Example-Smith' });
+  for (const caller of [bob, at(origin, { api: true })]) {
+    assert.equal((await caller.api('PUT', 'bidders/bob', { bid_limit: 1e9 })).status, 403);
+    assert.equal((await caller.api('POST', 'sale/next', { force: true })).status, 403);
+  }
+  assert.equal((await clerk.api('PUT', 'bidders/12', { bid_limit: '5' })).status, 400);
+  const results = await clerk.must('GET', 'results.csv');
+  assert.match(results, /sold,12,Ann Example-Smith,/);
+  assert.match((await clerk.api('POST', 'sale/next')).json.detail, /still waiting/);
+  await clerk.must('POST', 'sale/next', { title: 'Summer', force: true });
+  await clerk.must('PUT', 'sale', { currency: 'JPY' });
+  await clerk.must('POST', 'lots', 'Lot,Title\n1,Fan\n');
+  await clerk.must('POST', 'lots/1/pass');
+
+  assert.equal(await clerk.must('GET', 'results.csv?sale=1'), results);
+  assert.match(await clerk.must('GET', 'results.csv?sale=2'), /Fan,unsold.*JPY/);
+  assert.equal((await clerk.api('GET', 'results.csv?sale=3')).status, 404);
+  assert.match(verify(await clerk.must('GET', 'log?private=1'), { receipts }), /follows the rules: 5 lots/);
+  const { lot } = JSON.parse((await until('the webhook has the new lot', () => hooks.requests[4])).body);
+  assert.deepEqual([lot.sale, lot.lot], [2, '1']);
+});
+
 test('outside a sale, a lot may still be named like a sale’s path', async () => {
   const operator = new Caller(origin.url, 'plain', { admin: true });
   for (const lot of ['a/open', 'a/ask', 'a/bids/1']) await operator.must('PUT', `lots/${lot}`, { start: 5 });

@@ -76,14 +76,15 @@ impl Clerk {
         lots: &[Listing],
         updates: bool,
     ) -> Result<Vec<Option<SaleRefusal>>, Refused> {
-        let stub = |listing: &Listing| Listing {
+        let name_and_end = |listing: &Listing| Listing {
             lot: listing.lot.clone(),
             closes_at: listing.closes_at,
             ..Listing::default()
         };
         let mut all = Vec::new();
         for part in lots.chunks(OBJECTIONS_MAX) {
-            let query = Query::Objections { lots: part.iter().map(stub).collect(), updates };
+            let query =
+                Query::Objections { lots: part.iter().map(name_and_end).collect(), updates };
             all.append(&mut self.query(&query).await?);
         }
         Ok(all)

@@ -10,13 +10,13 @@ use serde_json::{Value, json};
 
 use super::batcher::Batcher;
 use super::calls::{Call, ask_or};
-use super::{Hub, Visitor, within};
+use super::{Hub, Visitor, random_id, within};
 use crate::catalogue::is_printable;
 use crate::cursor::Cursor;
 use crate::host::{Author, Post, Posted, count_reaction};
 use crate::limits::RateLimit;
 use crate::message::{Incoming, Offer, Refused, Request, TEXT_MAX, merge, text};
-use crate::rules::sale::{Bid, Command, Identity, Source};
+use crate::rules::sale::{Bid, Command, Source};
 use crate::rules::{self, Action, INTEGER_MAX, Operation, SaleAction};
 
 const FILTER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -51,6 +51,19 @@ impl Client {
             key: self.key(),
             is_moderator: self.rights.moderate,
         }
+    }
+
+    fn check_subject(&self) -> Result<(), Refused> {
+        if self.subject.as_ref().is_some_and(|subject| subject.len() > SUBJECT_BYTES_MAX) {
+            return Err(Refused::new(
+                "not-allowed",
+                format!("a subject has at most {SUBJECT_BYTES_MAX} bytes"),
+            ));
+        }
+        if self.subject.as_ref().is_some_and(|name| !name.is_empty() && !is_printable(name)) {
+            return Err(Refused::new("not-allowed", "a subject or paddle must be printable"));
+        }
+        Ok(())
     }
 
     fn operation(&self, id: String, action: Action) -> Result<Operation, Refused> {
@@ -154,7 +167,7 @@ impl Hub {
         }
         let sent = || self.node.live_edge(&client.room).unwrap_or_else(|| self.now());
         let shown = shown.map(|shown| shown.min(sent()).min(INTEGER_MAX));
-        if !is_maximum && currency.is_none() && visitor.identity == Identity::default() {
+        if !is_maximum && currency.is_none() && !visitor.has_particulars() {
             return Ok(Action::Bid { lot, amount, shown });
         }
         let bid = Bid {
@@ -168,6 +181,21 @@ impl Hub {
             identity: Some(visitor.identity.clone()),
         };
         Ok(SaleAction::action(None, rules::Request::Command(Command::Bid(bid))))
+    }
+
+    /// Tells the room's sale what a bidder's token says. The inner error is final.
+    pub(super) async fn register(&self, visitor: &Visitor) -> Result<Result<(), Refused>, Refused> {
+        let Visitor { client, identity, .. } = visitor;
+        let paddle = client.subject.clone().unwrap_or_default();
+        let request =
+            rules::Request::Command(Command::Register { paddle, identity: identity.clone() });
+        let operation = client.operation(random_id()?, SaleAction::action(None, request));
+        let operation = match client.check_subject().and(operation) {
+            Ok(operation) => operation,
+            Err(refused) => return Ok(Err(refused)),
+        };
+        self.admit_read(client)?;
+        Ok(self.submit(operation).await?.receipt.outcome.map(drop).map_err(Refused::from))
     }
 
     /// Checks the client's rights and limits.
@@ -186,15 +214,7 @@ impl Hub {
                 format!("this needs a token with \"{right}\" in its room claim"),
             ));
         }
-        if client.subject.as_ref().is_some_and(|subject| subject.len() > SUBJECT_BYTES_MAX) {
-            return Err(Refused::new(
-                "not-allowed",
-                format!("a subject has at most {SUBJECT_BYTES_MAX} bytes"),
-            ));
-        }
-        if client.subject.as_ref().is_some_and(|name| !name.is_empty() && !is_printable(name)) {
-            return Err(Refused::new("not-allowed", "a subject or paddle must be printable"));
-        }
+        client.check_subject()?;
         self.keep_rates(client, Some(class))
     }
 

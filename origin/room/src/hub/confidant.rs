@@ -1,4 +1,4 @@
-//! Gives one listener the sealed messages that are meant for it.
+//! One listener's own part in a sale: its registration, and the sealed messages that are meant for it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use super::queries::{Confided, Query};
 use super::{Hub, Visitor};
 use crate::cursor::{Cursor, Position};
 use crate::feed::{Feed, Message, SALE_TOPIC};
-use crate::message::merge;
+use crate::message::{Refused, merge};
 use crate::sealed;
 use crate::secret::Secret;
 
@@ -20,6 +20,9 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
 pub(super) struct Confidant {
     visitor: Arc<Visitor>,
     phase: Phase,
+    /// The `first_seq` of the sale that the phase is about.
+    sale: u64,
+    registering: Option<AbortOnDropHandle<()>>,
 }
 
 enum Phase {
@@ -34,7 +37,10 @@ enum Phase {
 impl Confidant {
     /// `None` if no message can be meant for the visitor.
     pub(super) fn of(visitor: &Visitor) -> Option<Box<Self>> {
-        let new = || Box::new(Self { visitor: Arc::new(visitor.clone()), phase: Phase::Idle });
+        let new = || {
+            let visitor = Arc::new(visitor.clone());
+            Box::new(Self { visitor, phase: Phase::Idle, sale: 0, registering: None })
+        };
         (visitor.is_clerk || visitor.paddle().is_some()).then(new)
     }
 
@@ -42,8 +48,11 @@ impl Confidant {
         self.phase = Phase::Idle;
     }
 
-    /// Asks for the keys and standings, once the room has a sale.
+    /// Asks for the keys and standings, once the room has a sale, and again for each further one.
     pub(super) fn attend(&mut self, hub: &Arc<Hub>, feed: &Feed) {
+        if std::mem::replace(&mut self.sale, feed.sale_first_seq) != feed.sale_first_seq {
+            self.start_over();
+        }
         if matches!(self.phase, Phase::Idle) && feed.state_of(SALE_TOPIC).is_some() {
             let asking = ask(Arc::clone(hub), Arc::clone(&self.visitor), feed.newest.seq);
             self.phase =
@@ -52,7 +61,7 @@ impl Confidant {
     }
 
     /// Waits for the origin's answer, for ever if none is due. Cancel-safe.
-    pub(super) async fn answer(&mut self) -> (Position, Confided) {
+    pub(super) async fn answer(&mut self, hub: &Arc<Hub>) -> (Position, Confided) {
         let Phase::Asking(position, asking) = &mut self.phase else {
             return std::future::pending().await;
         };
@@ -60,6 +69,10 @@ impl Confidant {
         let (position, confided) = (*position, asking.await.unwrap_or_default());
         let keys = confided.keys.iter().map(|key| (key.tag(), *key)).collect();
         self.phase = Phase::Informed { seq: confided.seq, keys };
+        if confided.is_unregistered && self.visitor.has_particulars() {
+            let registering = register(Arc::clone(hub), Arc::clone(&self.visitor));
+            self.registering = Some(AbortOnDropHandle::new(tokio::spawn(registering)));
+        }
         (position, confided)
     }
 
@@ -99,12 +112,28 @@ impl Confidant {
 
 async fn ask(hub: Arc<Hub>, visitor: Arc<Visitor>, seq: u64) -> Confided {
     let paddle = visitor.paddle().map(str::to_owned);
-    let query = Query::Confide { paddle, as_clerk: visitor.is_clerk, seq };
+    let identity = visitor.identity.clone();
+    let query = Query::Confide { paddle, as_clerk: visitor.is_clerk, seq, identity };
+    let ask = || hub.query(&visitor.client.room, &query, &visitor.proof);
+    until_answered("get a listener's standings", ask).await
+}
+
+/// Tells the sale a bidder's name and limit, which then also hold for the clerk's bids.
+async fn register(hub: Arc<Hub>, visitor: Arc<Visitor>) {
+    if let Err(error) = until_answered("register a bidder", || hub.register(&visitor)).await {
+        tracing::debug!(%error, "a sale does not register a bidder");
+    }
+}
+
+async fn until_answered<T, F>(what: &str, ask: impl Fn() -> F) -> T
+where
+    F: Future<Output = Result<T, Refused>>,
+{
     let mut pause = RETRY_PAUSE_MIN;
     loop {
-        match hub.query(&visitor.client.room, &query, &visitor.proof).await {
-            Ok(confided) => return confided,
-            Err(error) => tracing::debug!(%error, "cannot get a listener's standings yet"),
+        match ask().await {
+            Ok(answer) => return answer,
+            Err(error) => tracing::debug!(%error, "cannot {what} yet"),
         }
         tokio::time::sleep(pause).await;
         pause = (pause * 2).min(RETRY_PAUSE_MAX);

@@ -171,7 +171,7 @@ impl Listener {
         };
         tokio::select! {
             biased;
-            answer = confidant.answer() => {
+            answer = confidant.answer(&self.hub) => {
                 confidant.catch_up(answer, &self.room.state.lock().feed, cursor, self.hub.now())
             }
             _ = changed => Vec::new(),

@@ -8,6 +8,7 @@ mod clients;
 mod commit;
 mod confidant;
 mod durable;
+mod earlier;
 mod following;
 mod handover;
 mod holdings;

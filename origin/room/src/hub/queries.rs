@@ -15,12 +15,13 @@ use super::{Hub, Vouched, within};
 use crate::catalogue::Listing;
 use crate::entry::{Hash, Members};
 use crate::message::Refused;
-use crate::rules::sale::{SaleLot, SaleLotView, Standing};
+use crate::rules::sale::{Identity, SaleLot, SaleLotView, Standing};
 use crate::rules::{Refusal, Rooms, SaleRefusal, SaleRoom};
 use crate::secret::Secret;
 
 /// The most lots on a page.
 pub(crate) const PAGE_LOTS_MAX: usize = 500;
+const PAGE_BIDDERS_MAX: usize = 500;
 /// Half of what the cluster's messages hold.
 const PAGE_BYTES_MAX: usize = 512 << 10;
 /// How long an origin may take to reach an entry that a listener has had.
@@ -52,9 +53,17 @@ pub(crate) enum Query {
         paddle: Option<String>,
         as_clerk: bool,
         seq: u64,
+        /// What the listener's token says.
+        identity: Identity,
     },
     /// Answered by the `private` of each entry, given as `seq` and `encrypted`.
     Unseal(Vec<(u64, String)>),
+    /// Answered by some of the bidders whose paddles follow, and by none at the end.
+    Bidders {
+        after: String,
+    },
+    /// Answered by the room's [`EndedSale`](crate::rules::EndedSale)s.
+    Ended,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -70,14 +79,16 @@ pub(super) struct Confided {
     pub(super) seq: u64,
     pub(super) keys: Vec<Secret>,
     pub(super) standings: Vec<Standing>,
+    /// The sale has yet to learn what the listener's token says.
+    pub(super) is_unregistered: bool,
 }
 
 impl Query {
     fn needs_clerk(&self) -> bool {
         match self {
             Self::Lots { as_clerk, .. } | Self::Lot { as_clerk, .. } => *as_clerk,
-            Self::Unseal(_) => true,
-            Self::Terms | Self::Objections { .. } | Self::Confide { .. } => false,
+            Self::Unseal(_) | Self::Bidders { .. } => true,
+            Self::Terms | Self::Ended | Self::Objections { .. } | Self::Confide { .. } => false,
         }
     }
 }
@@ -221,14 +232,26 @@ fn answer(rooms: &Rooms, name: &str, query: &Query, now: u64) -> Result<Answer, 
             };
             json(&lots.iter().map(against).collect::<Vec<_>>())
         }
-        Query::Confide { paddle, as_clerk, .. } => {
+        Query::Confide { paddle, as_clerk, identity, .. } => {
             let own = paddle.iter().map(|paddle| secret.of_bidder(paddle));
             json(&Confided {
                 seq: rooms.head(name).seq,
                 keys: own.chain(as_clerk.then(|| secret.of_clerks())).collect(),
                 standings: paddle.iter().flat_map(|paddle| sale.standings_of(paddle)).collect(),
+                is_unregistered: paddle
+                    .iter()
+                    .any(|paddle| sale.token_of(paddle) != Some(identity)),
             })
         }
+        Query::Bidders { after } => {
+            let mut bidders = sale.bidders_after(after).take(PAGE_BIDDERS_MAX);
+            let (mut texts, mut bytes) = (Vec::new(), 0);
+            while let Some(bidder) = bidders.next().filter(|_| bytes < PAGE_BYTES_MAX) {
+                bytes += texts.push_mut(json(&bidder)?).len();
+            }
+            Ok(format!("[{}]", texts.join(",")))
+        }
+        Query::Ended => json(&room.ended),
         Query::Unseal(entries) => {
             let unseal = |(seq, encrypted): &(u64, String)| secret.unseal(*seq, encrypted);
             let privates: Option<Vec<_>> = entries.iter().map(unseal).collect();

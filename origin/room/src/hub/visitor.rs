@@ -27,6 +27,11 @@ impl Visitor {
     pub(super) fn paddle(&self) -> Option<&str> {
         self.client.subject.as_deref().filter(|_| self.client.rights.bid)
     }
+
+    /// Whether its token has anything that a clerk needs to know.
+    pub(super) fn has_particulars(&self) -> bool {
+        self.identity != Identity::default()
+    }
 }
 
 /// Whom an origin takes a relay's client for.

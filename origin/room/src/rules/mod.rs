@@ -35,7 +35,7 @@ pub use self::sale::SaleRefusal;
 use self::sales::Decision;
 #[doc(hidden)]
 pub use self::sales::SaleAction;
-pub(crate) use self::sales::{Request, SaleRoom};
+pub(crate) use self::sales::{EndedSale, Request, SaleRoom};
 use self::schedule::Schedule;
 use crate::entry::{Hash, Head};
 

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::sale::{
-    Bid, Command, Draft, Identity, Journal, LotCommand, Sale, SaleRefusal, Source, private_maximum,
+    Bid, Command, Draft, Identity, Journal, LotCommand, Sale, SaleRefusal, SaleSummary, Source,
+    private_maximum,
 };
 use super::{Action, Effects, Operation, Outcome, ROOMS_MAX, Receipt, Refusal, Rooms};
 use crate::catalogue::{LOTS_MAX, Listing};
@@ -17,6 +18,8 @@ use crate::secret::Secret;
 const UPLOADS_MAX: usize = 4;
 /// An unfinished one is dropped after this long.
 const UPLOAD_LIFETIME_MS: u64 = 120_000;
+/// The results of older ones are only in the log.
+const ENDED_SALES_MAX: usize = 500;
 
 /// What [`Action::Sale`] asks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -102,6 +105,13 @@ struct Upload {
     lots: Vec<Listing>,
 }
 
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct EndedSale {
+    pub(crate) summary: SaleSummary,
+    /// The ends of the log before and after it.
+    pub(crate) entries: (Head, Head),
+}
+
 /// What a room with sale terms has besides its [`Room`](super::Room).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SaleRoom {
@@ -110,6 +120,8 @@ pub(crate) struct SaleRoom {
     uploads: VecDeque<Upload>,
     /// The clerk who has last written an entry.
     pub(crate) last_clerk: Option<String>,
+    /// Newest first.
+    pub(crate) ended: VecDeque<EndedSale>,
 }
 
 /// A decision, and the amount with which a bid counts.
@@ -141,10 +153,16 @@ impl SaleRoom {
         effects: &mut Effects,
     ) -> Decision {
         let mut journal = Journal::new(head.seq, time, clerk);
+        let ending = matches!(command, Command::Next(_)).then(|| self.sale.summary());
         let accepted = match self.sale.apply(command, &mut journal) {
             Ok(accepted) => accepted,
             Err(refusal) => return (Err(refusal), None),
         };
+        if let Some(summary) = ending {
+            let before = self.ended.front().map_or_else(Head::default, |last| last.entries.1);
+            self.ended.truncate(ENDED_SALES_MAX - 1);
+            self.ended.push_front(EndedSale { summary, entries: (before, *head) });
+        }
         self.last_clerk = clerk.map(str::to_owned).or(self.last_clerk.take());
         let mut own = (head.seq, head.hash);
         for draft in journal.drafts {
@@ -198,7 +216,9 @@ impl Rooms {
         let Action::Sale(action) = &operation.action else { return None };
         let bid = action.bid().filter(|bid| bid.source == Source::Max)?;
         let ((seq, _), (_, amount)) = (receipt.outcome.ok()?, receipt.bid.as_ref()?);
-        Some(self.sale(&operation.room)?.secret.salted(seq, private_maximum(bid, *amount)))
+        let SaleRoom { sale, secret, .. } = self.sale(&operation.room)?;
+        let bid = Bid { paddle: sale.paddle_meant(&bid.paddle), ..bid.clone() };
+        Some(secret.salted(seq, private_maximum(&bid, *amount)))
     }
 
     /// `None` if the operation is not for a sale.
@@ -267,6 +287,7 @@ impl Rooms {
                 secret,
                 uploads: VecDeque::new(),
                 last_clerk: None,
+                ended: VecDeque::new(),
             };
             self.sales.insert(name.to_owned(), new);
         }
@@ -309,7 +330,13 @@ impl Rooms {
         };
         if let Command::Bid(Bid { paddle, identity, .. }) = command {
             let subject = identity.as_ref().and_then(|identity| identity.subject.as_ref());
-            if subject.into_iter().chain([paddle]).any(|subject| room.bans.contains(subject)) {
+            let meant = (clerk.is_some()).then(|| sale.sale.paddle_meant(paddle));
+            if subject
+                .into_iter()
+                .chain([paddle])
+                .chain(&meant)
+                .any(|name| room.bans.contains(name))
+            {
                 return (Err(Refusal::Banned), None);
             }
         }

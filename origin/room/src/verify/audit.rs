@@ -38,7 +38,7 @@ pub struct Report {
     pub withheld: u64,
     /// Entries whose `private` it lacks.
     pub sealed: u64,
-    /// The number of lots of its sale, if it has a sale and all that is needed to repeat it.
+    /// The number of lots of its sales, if it has any and all that is needed to repeat them.
     pub replayed_lots: Option<usize>,
     pub(crate) replay: Replay,
 }
@@ -106,8 +106,7 @@ impl Audit {
             let what = "the log was cut short: the rules give a further bid for a maximum".into();
             return Err(Fault::Entry { line: last_line, what });
         }
-        let replayed = report.replay.sale().filter(|_| report.sealed == 0);
-        report.replayed_lots = replayed.map(|sale| sale.lots().len());
+        report.replayed_lots = report.replay.lots().filter(|_| report.sealed == 0);
         Ok(report)
     }
 

@@ -11,9 +11,14 @@ use crate::api::bodies::currency;
 use crate::catalogue::decimals;
 use crate::message::{NAME_MAX, Refused, TEXT_MAX, integer, printable, text};
 use crate::rules::INTEGER_MAX;
-use crate::rules::sale::{Band, Bid, FLOOR, Increments, LotCommand, PremiumBand, Source, Terms};
+use crate::rules::sale::{
+    Band, Bid, Command, FLOOR, Increments, LotCommand, NextSale, Particulars, PremiumBand, Source,
+    Terms,
+};
 
 const BANDS_MAX: usize = 100;
+/// As in a token.
+const BIDDER_NAME_MAX: usize = 200;
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -75,8 +80,49 @@ impl TermsBody {
     }
 }
 
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct NextBody {
+    /// The next sale's.
+    #[schemars(with = "Option<String>")]
+    title: Option<Value>,
+    /// If it is given, it must be the number of the sale that ends.
+    ends: Option<u32>,
+    /// Also if lots are waiting. They are dropped with their maximums.
+    force: Option<bool>,
+}
+
+impl NextBody {
+    pub(super) fn command(self) -> Result<Command, Refused> {
+        let title = self.title.map(|given| text(&given, "title", TEXT_MAX)).transpose()?;
+        let drops_waiting = self.force == Some(true);
+        Ok(Command::Next(NextSale { title, ends: self.ends, drops_waiting }))
+    }
+}
+
+/// It replaces what a clerk has entered before. Where it is silent, the bidder's token counts.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct BidderBody {
+    #[schemars(with = "Option<String>")]
+    name: Option<Value>,
+    /// In minor units.
+    #[schemars(with = "Option<u64>")]
+    bid_limit: Option<Value>,
+}
+
+impl BidderBody {
+    pub(super) fn particulars(self) -> Result<Particulars, Refused> {
+        let name = |given| printable(text(&given, "name", BIDDER_NAME_MAX)?.trim().into(), "name");
+        Ok(Particulars {
+            name: self.name.map(name).transpose()?,
+            bid_limit: self.bid_limit.map(|given| integer(&given, "bid_limit")).transpose()?,
+        })
+    }
+}
+
 /// A short text or a number, without the spaces that typing leaves around it.
-fn name(value: &Value, what: &str) -> Result<String, Refused> {
+pub(super) fn name(value: &Value, what: &str) -> Result<String, Refused> {
     match value {
         Value::Number(number) => Ok(number.to_string()),
         value => printable(text(value, what, NAME_MAX)?.trim().to_owned(), what),

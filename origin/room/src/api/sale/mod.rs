@@ -1,9 +1,11 @@
 //! The operations of a sale, for its clerks.
 
+mod bidders;
 mod bodies;
 mod catalogue;
 mod results;
 mod selling;
+mod series;
 mod update;
 
 use std::sync::Arc;
@@ -19,6 +21,10 @@ use crate::message::Refused;
 use crate::service::RoomService;
 
 const SALE: &str = "/api/v1/rooms/{stream}/-/sale";
+const NEXT: &str = "/api/v1/rooms/{stream}/-/sale/next";
+const EARLIER: &str = "/api/v1/rooms/{stream}/-/sale/earlier";
+const BIDDERS: &str = "/api/v1/rooms/{stream}/-/bidders";
+const BIDDER: &str = "/api/v1/rooms/{stream}/-/bidders/{paddle}";
 const LOTS: &str = "/api/v1/rooms/{stream}/-/lots";
 const OPEN: &str = "/api/v1/rooms/{stream}/-/lots/{lot}/open";
 const BIDS: &str = "/api/v1/rooms/{stream}/-/lots/{lot}/bids";
@@ -41,6 +47,17 @@ pub(super) fn add(rooms: Arc<RoomService>, api: &mut Api) {
     let summary = "Sets the terms of a sale, which makes the room one. Needs `clerk`";
     for_clerks(api.add((Method::PUT, SALE), "putSale", summary, put_terms));
     for_clerks(api.add((Method::GET, SALE), "getSale", "A sale's terms and current lot", terms));
+    let summary = "Ends a sale, and begins the room's next with the same terms. Needs `clerk`";
+    for_clerks(api.add((Method::POST, NEXT), "beginNextSale", summary, series::begin_next))
+        .optional_body();
+    let summary = "The room's sales that have ended";
+    for_clerks(api.add((Method::GET, EARLIER), "listEarlierSales", summary, series::earlier));
+    let summary = "A sale's bidders, with their names, limits and commitments. Needs `clerk`";
+    for_clerks(api.add((Method::GET, BIDDERS), "listBidders", summary, bidders::list));
+    let summary = "Enters a bidder's name and limit, which overrule its token's. Needs `clerk`";
+    for_clerks(api.add((Method::PUT, BIDDER), "putBidder", summary, bidders::put))
+        .parameter(&bidders::PADDLE);
+
     let summary = "Adds a catalogue to a sale, all or nothing. Needs `clerk`";
     for_clerks(api.add((Method::POST, LOTS), "importLots", summary, import))
         .also_takes("text/csv")
@@ -74,6 +91,7 @@ pub(super) fn add(rooms: Arc<RoomService>, api: &mut Api) {
     below_lot(api.add((Method::POST, REOPEN), "reopenLot", summary, reopen));
     let summary = "A sale's results, for a spreadsheet. Needs `clerk`";
     for_clerks(api.add((Method::GET, RESULTS), "getResults", summary, results::get))
+        .parameter(&results::SALE)
         .parameter(&results::SEPARATOR)
         .sends(results::MEDIA_TYPE);
 }

@@ -11,11 +11,13 @@ use http::uri::Authority;
 
 use super::clerk;
 use crate::catalogue::{Dialect, ResultRow, write_results};
-use crate::hub::Query;
+use crate::hub::{Clerk, Query};
 use crate::message::Refused;
 use crate::rules::sale::{FLOOR, LotOutcome, SaleLotView, SaleView, Source};
 use crate::service::RoomService;
 
+pub(super) const SALE: Parameter<u32> =
+    Parameter::new("sale", "The number of one of the room's sales. By default the present one");
 pub(super) const SEPARATOR: Parameter<String> = Parameter::new(
     "separator",
     "`semicolon` for spreadsheets that write decimal commas. By default `comma`",
@@ -29,8 +31,7 @@ pub(super) async fn get(rooms: Arc<RoomService>, call: Call) -> Result<Response,
         Some("semicolon" | ";") => Dialect::Semicolon,
         Some(_) => return Err(Refused::invalid("separator must be comma or semicolon").into()),
     };
-    let SaleView { currency, .. } = clerk.query(&Query::Terms).await?;
-    let mut lots = rooms.hub.all_lots(&clerk.room, true, &clerk.proof).await?;
+    let (currency, mut lots) = lots_of(&clerk, call.query(&SALE)?).await?;
     link_clips(&rooms, &call, &mut lots).await?;
     let rows: Vec<_> = lots.into_iter().map(row_of).collect();
     let file = write_results(&rows, &currency, dialect).map_err(Refused::unavailable)?;
@@ -40,6 +41,20 @@ pub(super) async fn get(rooms: Arc<RoomService>, call: Call) -> Result<Response,
         (CACHE_CONTROL, "no-store"),
     ];
     Ok((headers, file).into_response())
+}
+
+/// The currency and the lots of the sale with this number.
+async fn lots_of(
+    clerk: &Clerk,
+    number: Option<u32>,
+) -> Result<(String, Vec<SaleLotView>), Refused> {
+    let SaleView { currency, sale: present, .. } = clerk.query(&Query::Terms).await?;
+    let Some(number) = number.filter(|number| *number != present) else {
+        return Ok((currency, clerk.hub.all_lots(&clerk.room, true, &clerk.proof).await?));
+    };
+    let sale = clerk.earlier_sale(number).await?;
+    let lots = sale.lots_after(None).into_iter().flatten().map(|lot| sale.view_for_clerk(lot));
+    Ok((sale.terms().currency.clone(), lots.collect()))
 }
 
 fn row_of(lot: SaleLotView) -> ResultRow {

@@ -5,6 +5,7 @@ mod closings;
 mod logs;
 mod outages;
 mod sales;
+mod series;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,7 +21,7 @@ use tokio::time::Instant;
 
 use super::calls::NOT_UNDERSTOOD;
 use super::{Call, Client, Hub, Limits, Node, Placement, Settings, Vouched};
-use crate::rules::{Action, LotTerms};
+use crate::rules::{Action, LotTerms, event_of};
 use crate::testing::MemoryDisk;
 use crate::{Replica, file_of};
 
@@ -52,6 +53,10 @@ struct Shared {
     receivers_down: BTreeSet<String>,
     /// Receiver and lot.
     received: Vec<(String, String)>,
+    /// No token can be checked.
+    access_is_down: bool,
+    /// The names of the events that receivers have taken.
+    events: Vec<&'static str>,
     calls: usize,
     /// How often a room's host was looked up.
     lookups: usize,
@@ -312,6 +317,9 @@ impl Node for TestNode {
 
     /// A proof is a paddle, or `clerk`.
     async fn vouch(&self, _: &StreamName, proof: &[u8]) -> Result<Vouched, String> {
+        if self.world.shared.lock().access_is_down {
+            return Err("the access webhook does not answer".into());
+        }
         Ok(Vouched { paddle: String::from_utf8(proof.to_vec()).ok(), is_clerk: proof == b"clerk" })
     }
 
@@ -323,6 +331,7 @@ impl Node for TestNode {
         let mut shared = self.world.shared.lock();
         let is_up = !shared.receivers_down.contains(receiver);
         shared.received.extend(is_up.then(|| (receiver.to_owned(), lot_in(entry))));
+        shared.events.extend(event_of(&serde_json::from_str(entry).unwrap()).filter(|_| is_up));
         is_up
     }
 }

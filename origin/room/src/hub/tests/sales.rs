@@ -2,26 +2,27 @@
 
 use super::*;
 use crate::catalogue::Listing;
+use crate::export::{Edition, send_log};
 use crate::hub::{Clerk, Listener, Query, Visitor};
 use crate::rules::sale::tests::{ROOM, bid, listing, terms};
-use crate::rules::sale::{Command, LotCommand, Source};
+use crate::rules::sale::{Command, Identity, LotCommand, Source};
 use crate::rules::{Operation, Receipt};
 
 /// Amounts that the bidding never reaches.
 const RESERVE: u64 = 7_654_321;
 const MAXIMUM: u64 = 6_543_200;
 
-fn clerk(world: &World, node: u64) -> Clerk {
+pub(super) fn clerk(world: &World, node: u64) -> Clerk {
     let (hub, room) = (world.hub(node), name(ROOM));
     Clerk { hub, room, name: "Cleo".into(), key: None, proof: b"clerk".to_vec() }
 }
 
-fn visitor(paddle: &str) -> Visitor {
+pub(super) fn visitor(paddle: &str) -> Visitor {
     Visitor { proof: paddle.into(), is_clerk: paddle == "clerk", ..client(ROOM, paddle).into() }
 }
 
 /// Three origins and two relays, with the terms and lots of a sale that has come by a relay.
-async fn begin(lots: Vec<Listing>) -> World {
+pub(super) async fn begin(lots: Vec<Listing>) -> World {
     let world = World::start(3).await;
     [RELAY, RELAY + 1].into_iter().for_each(|relay| world.launch(relay, &[]));
     let clerk = clerk(&world, RELAY);
@@ -30,11 +31,11 @@ async fn begin(lots: Vec<Listing>) -> World {
     world
 }
 
-async fn on_lot(world: &World, lot: &str, command: LotCommand) {
+pub(super) async fn on_lot(world: &World, lot: &str, command: LotCommand) {
     clerk(world, RELAY).on_lot(lot.into(), command).await.unwrap().receipt.outcome.unwrap();
 }
 
-async fn send(
+pub(super) async fn send(
     world: &World,
     node: u64,
     paddle: &str,
@@ -45,12 +46,12 @@ async fn send(
     world.hub(node).handle_as(&visitor(paddle), &message.to_string(), None).await
 }
 
-fn listen(world: &World, node: u64, paddle: &str) -> Listener {
+pub(super) fn listen(world: &World, node: u64, paddle: &str) -> Listener {
     world.hub(node).listen_for(&visitor(paddle), None).unwrap()
 }
 
 /// All that comes until two seconds pass without a message.
-async fn heard(listener: &mut Listener) -> Vec<Value> {
+pub(super) async fn heard(listener: &mut Listener) -> Vec<Value> {
     let mut all = Vec::new();
     while let Ok(more) = tokio::time::timeout(Duration::from_secs(2), listener.next()).await {
         all.extend(more.iter().map(|(_, text)| serde_json::from_str::<Value>(text).unwrap()));
@@ -58,7 +59,7 @@ async fn heard(listener: &mut Listener) -> Vec<Value> {
     all
 }
 
-fn of_kind(messages: &[Value], kind: &str, members: &[&str]) -> Value {
+pub(super) fn of_kind(messages: &[Value], kind: &str, members: &[&str]) -> Value {
     let row = |message: &Value| members.iter().map(|name| message[name].clone()).collect::<Value>();
     messages.iter().filter(|message| message["kind"] == kind).map(row).collect()
 }
@@ -145,12 +146,15 @@ async fn an_uninvolved_relay_gets_no_secret_by_any_call() {
         ask_as_bob(Query::Lots { after: None, limit: 10, as_clerk: false }),
         ask_as_bob(Query::Lots { after: None, limit: 10, as_clerk: true }),
         ask_as_bob(Query::Lot { name: "1".into(), as_clerk: true }),
+        ask_as_bob(Query::Bidders { after: String::new() }),
+        ask_as_bob(Query::Ended),
         ask_as_bob(Query::Unseal(sealed)),
     ];
     for call in calls {
         all.extend(world.hub(1).answer(&postcard::to_stdvec(&call).unwrap()).await);
     }
-    let confide = Query::Confide { paddle: Some("ann".into()), as_clerk: true, seq: 0 };
+    let (paddle, identity) = (Some("ann".into()), Identity::default());
+    let confide = Query::Confide { paddle, as_clerk: true, seq: 0, identity };
     let confided: Value = world.hub(RELAY).query(&name(ROOM), &confide, b"bob").await.unwrap();
     assert_eq!([&confided["keys"], &confided["standings"]], [&json!([]); 2]);
     for secret in [RESERVE, MAXIMUM].map(|amount| amount.to_string()) {
@@ -229,6 +233,87 @@ async fn standings_come_once_an_origin_answers_again() {
     world.shared.lock().silent.clear();
     pass(3.0).await;
     assert_eq!(of_kind(&heard(&mut ann).await, "standing", &["max"]), json!([[300]]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn while_no_token_can_be_checked_a_relay_gets_no_secret_and_then_all_it_lacks() {
+    let world = begin(vec![listing("1")]).await;
+    send(&world, 1, "ann", ("max-bid", "1", 300)).await;
+    world.shared.lock().access_is_down = true;
+    let mut ann = listen(&world, RELAY, "ann");
+    assert_eq!(of_kind(&heard(&mut ann).await, "standing", STANDING), json!([]));
+    let book = Query::Lot { name: "1".into(), as_clerk: true };
+    let refused = clerk(&world, RELAY).query::<Value>(&book).await.unwrap_err();
+    assert!(refused.reason == "unavailable" && refused.detail.contains("access webhook"));
+    world.shared.lock().access_is_down = false;
+    pass(3.0).await;
+    assert_eq!(of_kind(&heard(&mut ann).await, "standing", &["max"]), json!([[300]]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_relay_without_an_origin_has_no_keys_to_give() {
+    let world = begin(vec![listing("1")]).await;
+    world.shared.lock().silent.extend([1, 2, 3]);
+    assert_eq!(world.hub(RELAY).key_set().await.unwrap_err(), "no answer");
+    world.shared.lock().silent.clear();
+    assert_eq!(world.hub(RELAY).key_set().await, world.hub(2).key_set().await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_private_log_is_refused_or_breaks_off_rather_than_lack_its_secrets() {
+    let long = |number: usize| Listing {
+        description: Some("x".repeat(4_000)),
+        reserve: Some(RESERVE),
+        ..listing(&number.to_string())
+    };
+    let world = begin((1..=800).map(long).collect()).await;
+    let (relay, private) = (world.hub(RELAY), || Edition::Private(b"clerk".to_vec()));
+    let begun = send_log(&relay, name(ROOM), private()).await.unwrap();
+    world.shared.lock().access_is_down = true;
+    let broken = axum::body::to_bytes(begun.into_body(), usize::MAX).await.unwrap_err();
+    assert!(broken.to_string().contains("access webhook"), "{broken}");
+    assert_eq!(send_log(&relay, name(ROOM), private()).await.unwrap_err().status(), 503);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_receiver_that_was_down_gets_a_result_its_reopening_and_the_new_result() {
+    let world = begin(vec![listing("1")]).await;
+    world.shared.lock().receivers.insert(2, ["shop".into()].into());
+    world.shared.lock().receivers_down.insert("shop".into());
+    pass(2.0).await;
+    let unsold = || LotCommand::Pass { seen: None };
+    for command in [unsold(), LotCommand::Reopen, unsold()] {
+        on_lot(&world, "1", command).await;
+    }
+    pass(60.0).await;
+    world.kill(1);
+    world.shared.lock().receivers_down.clear();
+    pass(60.0).await;
+    assert_eq!(world.shared.lock().events, ["lot.closed", "lot.reopened", "lot.closed"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_listeners_limit_binds_the_clerk_and_is_logged_once_also_after_an_outage() {
+    let world = begin(vec![listing("1")]).await;
+    let identity = Identity { limit: Some(200), ..Identity::default() };
+    let ann = Visitor { identity, ..visitor("ann") };
+    heard(&mut listen(&world, RELAY, "bob")).await;
+    let mut first = world.hub(RELAY).listen_for(&ann, None).unwrap();
+    world.shared.lock().uncommitted = Some(Vec::new());
+    heard(&mut first).await;
+    pass(10.0).await;
+    world.shared.lock().uncommitted = None;
+    pass(10.0).await;
+    heard(&mut world.hub(2).listen_for(&ann, None).unwrap()).await;
+
+    let commission = Command::Bid(bid("1", "ann", Source::Max, 300));
+    let outcome = clerk(&world, 1).command(commission).await.unwrap().receipt.outcome;
+    assert_eq!(outcome.unwrap_err().reason(), "over-limit");
+    let actions = chain_members(&world.export(1, ROOM).await.unwrap(), "action");
+    assert_eq!(
+        Vec::from_iter(actions.iter().map(|(_, action)| action)),
+        ["terms", "list", "register"]
+    );
 }
 
 #[tokio::test(start_paused = true)]

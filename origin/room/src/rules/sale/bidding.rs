@@ -195,6 +195,14 @@ impl Bidding {
         last.or(self.base.as_mut()).into_iter().for_each(|bid| paddle.clone_into(&mut bid.paddle));
     }
 
+    /// Gives all of a paddle's bids and maximums to one that has none.
+    pub(super) fn rename(&mut self, old: &str, new: &str) {
+        let bids = self.rounds.iter_mut().flat_map(|round| &mut round.bids).chain(&mut self.base);
+        bids.filter(|bid| bid.paddle == old).for_each(|bid| new.clone_into(&mut bid.paddle));
+        let maximums = self.maximums.remove(old);
+        self.maximums.extend(maximums.map(|all| (new.to_owned(), all)));
+    }
+
     /// Takes back the newest round, if entry `seq` is in it.
     pub(super) fn retract_round(&mut self, seq: u64) -> Option<Retracted> {
         let names_it = |round: &mut Round| {

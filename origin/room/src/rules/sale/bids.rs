@@ -1,7 +1,7 @@
 //! Which bids and maximums a sale takes, and which it takes back.
 
 use super::bidding::{Cause, Retracted, StandingBid};
-use super::{Accepted, Bid, FLOOR, Identity, Journal, Sale, SaleLot, SaleRefusal, Source};
+use super::{Accepted, Bid, Bidder, FLOOR, Identity, Journal, Sale, SaleLot, SaleRefusal, Source};
 use crate::rules::Refusal;
 
 /// Pairs of a bidder and a lot in one sale. Beyond it the sale takes no bid that would add one.
@@ -13,8 +13,16 @@ impl Sale {
         bid: &Bid,
         journal: &mut Journal,
     ) -> Result<Accepted, Refusal> {
-        let amount = self.admit(bid, journal.time)?;
-        let known = self.identity_of(&bid.paddle);
+        let is_own = !journal.is_clerks();
+        let amount = match self.clerks_spelling(&bid.paddle).filter(|_| is_own) {
+            Some(paddle) => {
+                let amount = self.admit(&Bid { paddle, ..bid.clone() }, journal.time)?;
+                self.adopt(&bid.paddle, journal.seq + 1);
+                amount
+            }
+            None => self.admit(bid, journal.time)?,
+        };
+        let known = self.token_of(&bid.paddle);
         let is_news = |identity: &&Identity| **identity != known.cloned().unwrap_or_default();
         if let Some(identity) = bid.identity.as_ref().filter(is_news) {
             self.register(&bid.paddle, identity, journal);
@@ -32,6 +40,9 @@ impl Sale {
             (seq, Cause::Bid(StandingBid { seq, paddle, amount, source: bid.source }))
         };
         self.involve(&bid.lot, &bid.paddle, seq);
+        if let Some(bidder) = self.bidders.get_mut(&bid.paddle).filter(|_| is_own) {
+            bidder.token.get_or_insert_default();
+        }
         self.play(&bid.lot, cause, journal);
         Ok(Accepted { seq, amount: Some(amount) })
     }
@@ -56,8 +67,13 @@ impl Sale {
         if self.parties >= PARTIES_MAX && !lot.parties.contains_key(&bid.paddle) {
             return Err(Refusal::Full);
         }
-        let limit = bid.identity.as_ref().or(self.identity_of(&bid.paddle));
-        let limit = limit.and_then(|identity| identity.limit);
+        let known = self.bidders.get(&bid.paddle);
+        let limit = match &bid.identity {
+            Some(Identity { limit, .. }) => {
+                known.and_then(|known| known.entered.bid_limit).or(*limit)
+            }
+            None => known.and_then(Bidder::limit),
+        };
         if limit.is_some_and(|limit| self.commitment_with(bid, amount) > limit) {
             return Err(SaleRefusal::OverLimit.into());
         }
@@ -97,48 +113,12 @@ impl Sale {
         }
     }
 
-    pub(super) fn identity_of(&self, paddle: &str) -> Option<&Identity> {
-        self.bidders.get(paddle).map(|bidder| &bidder.identity)
-    }
-
     /// The most that the bidder has to pay in this sale, with `amount` on the bid's lot.
     fn commitment_with(&self, bid: &Bid, amount: u64) -> u64 {
-        let names = self.bidders.get(&bid.paddle).into_iter().flat_map(|bidder| &bidder.lots);
-        let others = names.filter(|name| **name != bid.lot).filter_map(|name| self.lots.get(name));
         // Only on a waiting lot does a new amount replace the bidder's maximum.
         let open = self.lots.get(&bid.lot).filter(|lot| lot.is_open());
         let here = open.map_or(0, |lot| lot.commitment_of(&bid.paddle)).max(amount);
-        others.map(|lot| lot.commitment_of(&bid.paddle)).fold(here, u64::saturating_add)
-    }
-
-    /// Whether a retraction or a corrected buyer has taken a paddle past its limit.
-    pub(super) fn is_over_limit(&self, paddle: &str) -> bool {
-        let Some(bidder) = self.bidders.get(paddle) else { return false };
-        let lots = bidder.lots.iter().filter_map(|name| self.lots.get(name));
-        let commitment = || lots.map(|lot| lot.commitment_of(paddle)).fold(0, u64::saturating_add);
-        bidder.identity.limit.is_some_and(|limit| commitment() > limit)
-    }
-
-    pub(super) fn register(
-        &mut self,
-        paddle: &str,
-        identity: &Identity,
-        journal: &mut Journal,
-    ) -> u64 {
-        self.bidders.entry(paddle.to_owned()).or_default().identity = identity.clone();
-        journal.bidder(paddle, identity)
-    }
-
-    /// Notes that entry `seq` has changed a paddle's standing on a lot.
-    pub(super) fn involve(&mut self, name: &str, paddle: &str, seq: u64) {
-        let Some(lot) = self.lots.get_mut(name).filter(|_| paddle != FLOOR) else { return };
-        if let Some(changed) = lot.parties.get_mut(paddle) {
-            *changed = seq;
-            return;
-        }
-        lot.parties.insert(paddle.to_owned(), seq);
-        self.bidders.entry(paddle.to_owned()).or_default().lots.insert(name.to_owned());
-        self.parties += 1;
+        here.saturating_add(self.commitment_of(&bid.paddle, Some(&bid.lot)))
     }
 
     /// Has the house bid for the maximums, if the lot is open.

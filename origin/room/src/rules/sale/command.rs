@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::Terms;
+use super::{NextSale, Terms};
 use crate::catalogue::{Changes, Listing};
 
 /// Stands for a bidder on the floor whose paddle the clerk has not named.
@@ -41,6 +41,14 @@ pub(crate) struct Identity {
     pub(crate) limit: Option<u64>,
 }
 
+/// A bidder's name and limit.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Particulars {
+    pub(crate) name: Option<String>,
+    /// In minor units.
+    pub(crate) bid_limit: Option<u64>,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Bid {
     pub(crate) id: String,
@@ -65,6 +73,7 @@ pub(crate) enum Command {
         lots: Vec<Listing>,
         updates: bool,
     },
+    /// What a token says of its bidder.
     Register {
         paddle: String,
         identity: Identity,
@@ -73,6 +82,26 @@ pub(crate) enum Command {
     Lot(String, LotCommand),
     /// One lot of a `List`, as its entry has it.
     ListAt(Listing, usize),
+    /// What a clerk says of a bidder.
+    Enter {
+        paddle: String,
+        particulars: Particulars,
+    },
+    Next(NextSale),
+}
+
+impl Command {
+    /// The paddle that it names, if a clerk sends it.
+    pub(super) fn typed_paddle(&mut self) -> Option<&mut String> {
+        match self {
+            Self::Bid(Bid { paddle, .. }) | Self::Enter { paddle, .. } => Some(paddle),
+            Self::Lot(
+                _,
+                LotCommand::Close { buyer, .. } | LotCommand::Edit(Changes { buyer, .. }),
+            ) => buyer.as_mut(),
+            _ => None,
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,7 +6,7 @@
 use serde_json::{Value, json};
 
 use super::bidding::StandingBid;
-use super::{Bid, Identity, LotCommand, SaleLot, Terms};
+use super::{Bid, Identity, LotCommand, Particulars, SaleLot, Terms};
 use crate::catalogue::Listing;
 
 /// An entry before it is chained.
@@ -29,10 +29,24 @@ pub(crate) fn private_maximum(bid: &Bid, amount: u64) -> Value {
     json!({ "id": bid.id, "lot": bid.lot, "subject": bid.paddle, "amount": amount })
 }
 
+fn members_of_terms(terms: &Terms) -> Value {
+    let premium = terms.premium.iter();
+    let premium = premium.map(|band| json!({ "from": band.from, "percent": band.percent() }));
+    json!({
+        "kind": "sale", "title": terms.title, "currency": terms.currency,
+        "increments": terms.increments, "extend_by": terms.extend_by_ms,
+        "premium": premium.collect::<Value>(),
+    })
+}
+
 impl<'a> Journal<'a> {
     /// For a command that follows entry `seq`.
     pub(crate) fn new(seq: u64, time: u64, clerk: Option<&'a str>) -> Self {
         Self { seq, time, clerk, drafts: Vec::new() }
+    }
+
+    pub(super) fn is_clerks(&self) -> bool {
+        self.clerk.is_some()
     }
 
     fn write(&mut self, action: &str, mut public: Value, private: Option<Value>) -> u64 {
@@ -46,14 +60,14 @@ impl<'a> Journal<'a> {
     }
 
     pub(super) fn terms(&mut self, terms: &Terms) -> u64 {
-        let premium = terms.premium.iter();
-        let premium = premium.map(|band| json!({ "from": band.from, "percent": band.percent() }));
-        let public = json!({
-            "kind": "sale", "title": terms.title, "currency": terms.currency,
-            "increments": terms.increments, "extend_by": terms.extend_by_ms,
-            "premium": premium.collect::<Value>(),
-        });
-        self.write("terms", public, None)
+        self.write("terms", members_of_terms(terms), None)
+    }
+
+    /// It has all the terms, so that a sale can be replayed without those before it.
+    pub(super) fn next_sale(&mut self, terms: &Terms, number: u32) -> u64 {
+        let mut public = members_of_terms(terms);
+        public["sale"] = number.into();
+        self.write("next", public, None)
     }
 
     pub(super) fn listing(&mut self, listing: &Listing, position: usize) -> u64 {
@@ -70,6 +84,12 @@ impl<'a> Journal<'a> {
         let Identity { subject, name, limit } = identity;
         let private = json!({ "paddle": paddle, "subject": subject, "name": name, "limit": limit });
         self.write("register", json!({ "kind": "bidder" }), Some(private))
+    }
+
+    pub(super) fn particulars(&mut self, paddle: &str, particulars: &Particulars) -> u64 {
+        let Particulars { name, bid_limit } = particulars;
+        let private = json!({ "paddle": paddle, "name": name, "bid_limit": bid_limit });
+        self.write("enter", json!({ "kind": "bidder" }), Some(private))
     }
 
     pub(super) fn maximum(&mut self, bid: &Bid, amount: u64) -> u64 {
@@ -118,7 +138,7 @@ impl<'a> Journal<'a> {
             "closes_at": view.closes_at, "start": view.start, "price": view.price,
             "leader": view.leader, "source": view.source, "bid": view.bid, "bids": view.bids,
             "minimum": view.minimum, "reserve_met": view.reserve_met, "warning": view.warning,
-            "premium": lot.premium,
+            "premium": lot.premium, "sale": lot.sale,
         });
         let mut private = None;
         if let LotCommand::Edit(changes) = command {

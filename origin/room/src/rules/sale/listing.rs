@@ -90,7 +90,8 @@ impl Sale {
         let position = to.min(self.order.len());
         self.order.insert(position, name);
         let seq = journal.listing(listing, position);
-        let lot = self.lots.entry(listing.lot.clone()).or_default();
+        let new = SaleLot { sale: self.number(), ..SaleLot::default() };
+        let lot = self.lots.entry(listing.lot.clone()).or_insert(new);
         (lot.listing, lot.listed, lot.revision) = (listing.clone(), seq, seq);
         (self.catalogue, self.revision) = (seq, seq);
     }

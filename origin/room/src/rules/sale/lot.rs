@@ -35,6 +35,8 @@ impl LotOutcome {
 pub(crate) struct SaleLot {
     /// Its times become those at which it did open and close.
     pub(super) listing: Listing,
+    /// The number of its sale.
+    pub(super) sale: u32,
     pub(super) has_opened: bool,
     pub(super) outcome: Option<LotOutcome>,
     pub(super) bidding: Bidding,

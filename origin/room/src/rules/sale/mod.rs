@@ -2,6 +2,7 @@
 //!
 //! A command that is refused changes nothing and writes nothing.
 
+mod bidders;
 mod bidding;
 mod bids;
 mod command;
@@ -10,38 +11,40 @@ mod listing;
 mod lot;
 mod refusal;
 mod replay;
+mod series;
 mod terms;
 #[cfg(test)]
 pub(crate) mod tests;
 mod timing;
 mod views;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use self::bidders::Bidder;
+pub(crate) use self::bidders::BidderView;
 use self::bidding::Cause;
-pub(crate) use self::command::{Bid, Command, FLOOR, Identity, LotCommand, Source};
+pub(crate) use self::command::{Bid, Command, FLOOR, Identity, LotCommand, Particulars, Source};
 pub(crate) use self::journal::{Draft, Journal, private_maximum};
 pub(crate) use self::lot::{LotOutcome, SaleLot};
 pub use self::refusal::SaleRefusal;
 pub(crate) use self::replay::Replay;
+pub(crate) use self::series::{NextSale, SaleSummary};
 pub(crate) use self::terms::{Band, Increments, PremiumBand, Terms};
 pub(crate) use self::views::{SaleLotView, SaleView, Standing};
 use super::Refusal;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Bidder {
-    identity: Identity,
-    /// Those in which it has taken part.
-    lots: BTreeSet<String>,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Sale {
     terms: Terms,
-    /// When it got its first terms.
+    /// When the room got its first terms.
     began_at: Option<u64>,
+    /// The number of sales before it in its room.
+    earlier: u32,
+    /// The entry that ended the sale before it, or 0.
+    first_seq: u64,
     lots: BTreeMap<String, SaleLot>,
     /// The lots' names as the catalogue has them.
     order: Vec<String>,
@@ -91,16 +94,36 @@ impl Sale {
         command: &Command,
         journal: &mut Journal,
     ) -> Result<Accepted, Refusal> {
-        let seq = match command {
+        let command = self.with_paddle_meant(command, journal);
+        let seq = match &*command {
             Command::Bid(bid) => return self.take_bid(bid, journal),
             Command::Terms(terms) => self.set_terms(terms, journal)?,
             Command::List { lots, updates } => self.list(lots, *updates, journal)?,
             Command::ListAt(listing, position) => self.list_at(listing, *position, journal)?,
-            Command::Register { paddle, identity } => self.register(paddle, identity, journal),
+            Command::Register { paddle, identity } => {
+                self.check_new_bidder(paddle)?;
+                self.register(paddle, identity, journal)
+            }
+            Command::Enter { paddle, particulars } => {
+                self.check_new_bidder(paddle)?;
+                self.enter(paddle, particulars, journal)
+            }
+            Command::Next(next) => self.begin_next(next, journal)?,
             Command::Lot(name, LotCommand::Retract(seq)) => self.retract(name, *seq, journal)?,
             Command::Lot(name, command) => self.change_lot(name, command, journal)?,
         };
         Ok(Accepted { seq, amount: None })
+    }
+
+    fn with_paddle_meant<'a>(&self, command: &'a Command, journal: &Journal) -> Cow<'a, Command> {
+        if !journal.is_clerks() || matches!(command, Command::List { .. }) {
+            return Cow::Borrowed(command);
+        }
+        let mut command = command.clone();
+        if let Some(paddle) = command.typed_paddle() {
+            *paddle = self.paddle_meant(paddle);
+        }
+        Cow::Owned(command)
     }
 
     fn set_terms(&mut self, terms: &Terms, journal: &mut Journal) -> Result<u64, SaleRefusal> {

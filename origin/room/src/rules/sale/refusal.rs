@@ -27,7 +27,7 @@ pub enum SaleRefusal {
     LotExists { index: u32 },
     #[error("the lot's closes_at has passed")]
     LotEnded { index: u32 },
-    #[error("a sale has 5,000 lots at most: use another stream's room for the rest")]
+    #[error("a sale has 5,000 lots at most: put the rest into the next sale")]
     TooManyLots,
     #[error("a part of the catalogue was lost on its way: send it again")]
     UploadLost,
@@ -53,6 +53,14 @@ pub enum SaleRefusal {
     ReservedPaddle,
     #[error("the lot's time has not come")]
     NotDue,
+    #[error("that sale has ended already: look at the room's sale again")]
+    OtherSale,
+    #[error("this sale has no lots yet: import the catalogue into it")]
+    NoLots,
+    #[error("a lot is still open: close it before the next sale")]
+    LotsOpen,
+    #[error("lots are still waiting: sell or withdraw them, or drop them with \"force\": true")]
+    LotsWaiting,
 }
 
 impl SaleRefusal {

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{Bid, Command, Draft, Journal, LotCommand, PremiumBand, Sale, Source, Terms};
+use super::{Bid, Command, Draft, Journal, LotCommand, NextSale, PremiumBand, Sale, Source, Terms};
 use crate::catalogue::Changes;
 use crate::entry::Members;
 
@@ -17,10 +17,36 @@ pub(crate) struct Replay {
     sale: Option<Sale>,
     /// The entries that the last command has yet to show.
     expected: VecDeque<Draft>,
+    /// The lots of the sales that have ended.
+    earlier_lots: usize,
+    /// The log may begin with a later sale than the room's first.
+    may_begin_later: bool,
 }
 
 impl Replay {
-    /// `None` until the log has had terms.
+    /// For one sale's part of a log.
+    pub(crate) fn from_any_sale() -> Self {
+        Self { may_begin_later: true, ..Self::default() }
+    }
+
+    pub(crate) fn into_sale(self) -> Option<Sale> {
+        self.sale
+    }
+
+    /// The number of lots in all its sales; `None` until the log has had terms.
+    pub(crate) fn lots(&self) -> Option<usize> {
+        Some(self.earlier_lots + self.sale.as_ref()?.lots.len())
+    }
+
+    /// Like [`Self::take`], for a line of a clerk's export whose chain is checked.
+    pub(crate) fn take_line(&mut self, line: &[u8]) -> Result<(), String> {
+        let mut entry: Members = serde_json::from_slice(line).map_err(|error| error.to_string())?;
+        entry.remove("hash");
+        let private = entry.remove("private");
+        self.take(&entry, private.as_ref())
+    }
+
+    /// The last one; `None` until the log has had terms.
     pub(crate) fn sale(&self) -> Option<&Sale> {
         self.sale.as_ref()
     }
@@ -64,11 +90,20 @@ impl Replay {
         let mut members = found.public.clone();
         crate::message::merge(&mut members, found.private.clone().unwrap_or_default());
         let command = command_in(&members).ok_or("no command of a sale writes it")?;
+        let number = |name: &str| entry.get(name).and_then(Value::as_u64).unwrap_or(0);
+        if matches!(command, Command::Next(_)) {
+            self.earlier_lots = self.lots().unwrap_or(0);
+            if self.sale.is_none() && self.may_begin_later {
+                let earlier = read::<u32>(&members["sale"]).and_then(|own| own.checked_sub(1));
+                let (earlier, terms) = earlier.zip(terms_in(&members)).ok_or("it has no terms")?;
+                self.sale = Some(Sale::following(earlier, terms, number("seq")));
+                return Ok(());
+            }
+        }
         let sale = match (&mut self.sale, &command) {
             (sale, Command::Terms(_)) => sale.get_or_insert_default(),
             (sale, _) => sale.as_mut().ok_or("the sale has no terms yet")?,
         };
-        let number = |name: &str| entry.get(name).and_then(Value::as_u64).unwrap_or(0);
         let (last, clerk) = (number("seq").saturating_sub(1), found.public["clerk"].as_str());
         let mut journal = Journal::new(last, number("time"), clerk);
         sale.apply(&command, &mut journal).map_err(|why| format!("the rules refuse it: {why}"))?;
@@ -89,6 +124,14 @@ fn command_in(entry: &Value) -> Option<Command> {
         "register" => {
             let (paddle, identity) = (read(&entry["paddle"])?, read(entry)?);
             return Some(Command::Register { paddle, identity });
+        }
+        "enter" => {
+            let (paddle, particulars) = (read(&entry["paddle"])?, read(entry)?);
+            return Some(Command::Enter { paddle, particulars });
+        }
+        "next" => {
+            let title = read(&entry["title"])?;
+            return Some(Command::Next(NextSale { title, ends: None, drops_waiting: true }));
         }
         "bid" => return bid_in(entry, read(&entry["source"])?),
         "max-bid" => return bid_in(entry, Source::Max),

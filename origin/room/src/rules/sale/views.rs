@@ -19,6 +19,8 @@ const BOOK_BIDS_MAX: usize = 20;
 pub(crate) struct SaleView {
     #[schemars(extend("const" = "sale"))]
     kind: String,
+    /// Its number in the room, from 1.
+    pub(crate) sale: u32,
     title: Option<String>,
     pub(crate) currency: String,
     /// The digits of its minor unit.
@@ -33,8 +35,10 @@ pub(crate) struct SaleView {
     lots: usize,
     /// Changes when lots are imported or the terms are set.
     catalogue: u64,
-    /// When it got its first terms. Earlier receipts are not this sale's.
+    /// When the room got its first terms. Earlier receipts are not a sale's.
     began_at: u64,
+    /// Entries before this one are not this sale's.
+    first_seq: u64,
 }
 
 /// The buyer's premium on the part of a hammer price from this amount on.
@@ -52,6 +56,8 @@ struct PremiumView {
 pub(crate) struct SaleLotView {
     #[schemars(extend("const" = "lot"))]
     kind: String,
+    /// The number of its sale.
+    sale: u32,
     pub(crate) lot: String,
     pub(crate) title: String,
     description: Option<String>,
@@ -102,7 +108,7 @@ pub(crate) struct Book {
     maximums: Vec<MaximumView>,
     /// The newest 20 standing bids.
     history: Vec<BidView>,
-    /// The leader is past its limit, which a retraction or a corrected buyer can bring about.
+    /// The leader is past its limit, which a correction or a lower limit can bring about.
     over_limit: bool,
     /// The recording from its opening to the hammer.
     pub(crate) clip: Option<String>,
@@ -135,6 +141,7 @@ struct BidView {
 /// What one bidder alone is told about a lot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Standing {
+    sale: u32,
     pub(crate) lot: String,
     pub(crate) leading: bool,
     pub(crate) max: Option<u64>,
@@ -182,6 +189,7 @@ impl SaleLot {
         let (highest, minimum) = (self.bidding.leading(), self.bidding.minimum(prices));
         SaleLotView {
             kind: "lot".to_owned(),
+            sale: self.sale,
             lot: listing.lot,
             title: listing.title,
             description: listing.description,
@@ -214,7 +222,7 @@ impl SaleLot {
         let leading = self.leader() == Some(paddle);
         let max = self.bidding.maximum_of(paddle).map(|maximum| maximum.amount);
         let won = leading && self.outcome.is_some();
-        Standing { lot: self.listing.lot.clone(), leading, max, won }
+        Standing { sale: self.sale, lot: self.listing.lot.clone(), leading, max, won }
     }
 }
 
@@ -225,6 +233,7 @@ impl Sale {
         let premium = premium.map(|band| PremiumView { from: band.from, percent: band.percent() });
         SaleView {
             kind: "sale".to_owned(),
+            sale: self.number(),
             title,
             decimals: decimals(&currency),
             currency,
@@ -235,12 +244,13 @@ impl Sale {
             lots: self.lots.len(),
             catalogue: self.catalogue,
             began_at: self.began_at.unwrap_or(0),
+            first_seq: self.first_seq,
         }
     }
 
     /// A lot with its secrets.
     pub(crate) fn view_for_clerk(&self, lot: &SaleLot) -> SaleLotView {
-        let name_of = |paddle: &str| self.identity_of(paddle)?.name.clone();
+        let name_of = |paddle: &str| self.bidders.get(paddle)?.name().cloned();
         let mut maximums: Vec<_> = lot.bidding.maximums().collect();
         maximums.sort_unstable_by_key(|(_, maximum)| Reverse(maximum.strength()));
         let maximums = maximums.into_iter().map(|(paddle, maximum)| MaximumView {

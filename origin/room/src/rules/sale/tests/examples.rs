@@ -13,14 +13,6 @@ fn open_lot(listing: Listing) -> Saleroom {
     room
 }
 
-fn members(lot: &Value, names: &[&str]) -> Value {
-    names.iter().map(|name| lot[name].clone()).collect()
-}
-
-fn hammer(room: &mut Saleroom, lot: &str) -> Result<u64, &'static str> {
-    room.on_lot(lot, Close { seen: room.lot(lot)["bid"].as_u64(), buyer: None })
-}
-
 fn order(room: &Saleroom) -> Vec<String> {
     room.sale().lots_after(None).unwrap().map(|lot| lot.listing.lot.clone()).collect()
 }
@@ -47,7 +39,7 @@ fn a_corrected_buyer_and_a_reopening_are_reported_and_a_corrected_title_is_not()
     room.bid("1", "ann", Phone, 100).unwrap();
     let buyer = Changes { buyer: Some("bob".into()), ..Changes::default() };
     assert_eq!(room.on_lot("1", Edit(buyer.clone())), Err("conflict"));
-    hammer(room, "1").unwrap();
+    room.hammer("1").unwrap();
     room.on_lot("1", Edit(Changes { title: Some("Clock".into()), ..Changes::default() })).unwrap();
     room.on_lot("1", Edit(buyer)).unwrap();
     assert!(room.sale().standings_of("bob")[0].won && !room.sale().standings_of("ann")[0].won);
@@ -71,12 +63,12 @@ fn the_premium_of_a_sold_lot_stays_when_the_terms_change() {
     let room = &mut open_lot(listing("1"));
     room.run(with_premium(20.0)).unwrap();
     room.bid("1", "ann", Online, 100).unwrap();
-    hammer(room, "1").unwrap();
+    room.hammer("1").unwrap();
     room.run(with_premium(30.0)).unwrap();
     room.on_lot("1", Edit(Changes { buyer: Some("bob".into()), ..Changes::default() })).unwrap();
     assert_eq!(room.lot("1")["premium"], 20);
     room.on_lot("1", Reopen).unwrap();
-    hammer(room, "1").unwrap();
+    room.hammer("1").unwrap();
     assert_eq!(members(&room.lot("1"), &["leader", "premium"]), json!(["bob", 30]));
 }
 

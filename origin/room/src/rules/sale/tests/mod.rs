@@ -1,9 +1,11 @@
 //! A sale in a room, driven as the cluster drives it.
 
+mod bidders;
 mod examples;
 mod model;
 mod proof;
 mod properties;
+mod series;
 
 use serde_json::{Value, json};
 
@@ -12,6 +14,7 @@ use crate::catalogue::Listing;
 use crate::entry::Members;
 use crate::rules::{Action, Batch, Note, Operation, Receipt, Request, Rooms, SaleAction};
 use crate::secret::Secret;
+use crate::verify::Audit;
 
 pub(crate) const ROOM: &str = "sale";
 pub(crate) const BEGIN: u64 = 1_800_000_000_000;
@@ -31,6 +34,10 @@ pub(crate) fn bid(lot: &str, paddle: &str, source: Source, amount: u64) -> Bid {
     let (id, lot, paddle) = ("1".to_owned(), lot.to_owned(), paddle.to_owned());
     let identity = (source == Source::Online).then(Identity::default);
     Bid { id, lot, paddle, amount: Some(amount), source, shown: None, currency: None, identity }
+}
+
+fn members(view: &Value, names: &[&str]) -> Value {
+    names.iter().map(|name| view[name].clone()).collect()
 }
 
 #[derive(Clone)]
@@ -74,7 +81,10 @@ impl Saleroom {
 
     /// Returns the `seq` of the command's entry, or the refusal's reason.
     fn run(&mut self, command: Command) -> Result<u64, &'static str> {
-        let is_bidders = matches!(&command, Command::Bid(bid) if bid.identity.is_some());
+        let is_bidders = matches!(
+            &command,
+            Command::Bid(Bid { identity: Some(_), .. }) | Command::Register { .. }
+        );
         let action =
             SaleAction::action((!is_bidders).then(|| "Cleo".into()), Request::Command(command));
         self.perform("", action).outcome.map(|(seq, _)| seq).map_err(|refusal| refusal.reason())
@@ -114,6 +124,17 @@ impl Saleroom {
             entry
         };
         self.log.lines().map(read).collect()
+    }
+
+    fn hammer(&mut self, lot: &str) -> Result<u64, &'static str> {
+        self.on_lot(lot, LotCommand::Close { seen: self.lot(lot)["bid"].as_u64(), buyer: None })
+    }
+
+    /// The number of lots that `room verify` replays, to the room's own state.
+    fn replayed(&self) -> Option<usize> {
+        let report = Audit::default().run(self.private_log().as_bytes()).unwrap();
+        assert_eq!(report.replay.sale(), Some(self.sale()));
+        report.replayed_lots
     }
 
     fn private_log(&self) -> String {

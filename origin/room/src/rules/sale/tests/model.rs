@@ -330,7 +330,9 @@ pub(super) struct Model {
     pub(super) lots: BTreeMap<String, Lot>,
     pub(super) current: Option<String>,
     pub(super) coverage: Coverage,
+    /// By paddle, from the tokens.
     limits: BTreeMap<String, Option<u64>>,
+    clerks_limits: BTreeMap<String, Option<u64>>,
 }
 
 impl Model {
@@ -353,6 +355,16 @@ impl Model {
             Command::List { lots, updates } => self.list(lots, *updates)?,
             Command::Register { paddle, identity } => {
                 self.limits.insert(paddle.clone(), identity.limit);
+            }
+            Command::Enter { paddle, particulars } => {
+                self.clerks_limits.insert(paddle.clone(), particulars.bid_limit);
+            }
+            Command::Next(next) => {
+                let has = |phase| self.lots.values().any(|lot| lot.phase == phase);
+                let is_unfinished = has(Phase::Open) || has(Phase::Waiting) && !next.drops_waiting;
+                refuse_if(&[(self.lots.is_empty() || is_unfinished, "conflict")])?;
+                let coverage = std::mem::take(&mut self.coverage);
+                *self = Self { coverage, ..Self::new(self.terms.clone(), &[]) };
             }
             Command::Bid(bid) => self.bid(bid, seq)?,
             Command::Lot(name, command) => {
@@ -408,7 +420,11 @@ impl Model {
     fn bid(&mut self, bid: &Bid, seq: u64) -> Result<(), Reasons> {
         let known = self.limits.get(&bid.paddle).copied().flatten();
         let limit = bid.identity.as_ref().map_or(known, |identity| identity.limit);
-        let amount = self.check(bid, limit)?;
+        let clerks = self.clerks_limits.get(&bid.paddle).copied().flatten();
+        let amount = self.check(bid, clerks.or(limit))?;
+        if clerks.zip(limit).is_some_and(|(clerks, tokens)| clerks != tokens) {
+            self.coverage.insert("a clerk's limit overrules a token's");
+        }
         let (paddle, source) = (bid.paddle.clone(), bid.source);
         self.limits.insert(paddle.clone(), limit);
         let lot = self.lots.get_mut(&bid.lot).unwrap();

@@ -5,7 +5,7 @@ use crate::entry::{Head, canonical};
 use crate::export::for_bidders;
 use crate::rules::Choice;
 use crate::signature::Signer;
-use crate::verify::{Audit, Report};
+use crate::verify::Report;
 
 /// Ann's maximum of 900 beats Bob at 310. Returns its receipt too.
 fn sold() -> (Saleroom, Value) {
@@ -49,7 +49,7 @@ fn chained_anew(entries: Vec<Members>) -> String {
 #[test]
 fn a_bidder_checks_a_maximums_receipt_in_a_log_that_shows_no_secret() {
     let (room, receipt) = sold();
-    let log = String::from_utf8(for_bidders(room.log.as_bytes())).unwrap();
+    let log = String::from_utf8(for_bidders(room.log.as_bytes()).unwrap()).unwrap();
     assert!(!log.contains("mallory") && !log.contains(":900,"));
     let report = audit(&log, Some(&receipt)).unwrap();
     assert_eq!((report.receipts[0].seq, report.withheld, report.replayed_lots), (4, 1, None));
@@ -67,6 +67,11 @@ fn a_bidder_checks_a_maximums_receipt_in_a_log_that_shows_no_secret() {
         let found = audit(&log, Some(&receipt)).unwrap_err();
         assert!(found.contains(fault), "{path}: {found}");
     }
+}
+
+#[test]
+fn a_vote_that_cannot_be_read_ends_the_bidders_log_with_an_error() {
+    assert!(for_bidders(b"{\"kind\":\"vote\",\"subject\":\"vera\n").is_err());
 }
 
 #[test]
@@ -119,7 +124,7 @@ fn a_sale_seals_its_votes_so_that_no_entry_is_withheld() {
     let mut receipt = vote.describe();
     receipt["id"] = room.operations.into();
     let unsigned = Audit { receipts: vec![receipt], keys: None, allows_withheld: true };
-    assert_eq!(unsigned.run(&for_bidders(room.log.as_bytes())[..]).unwrap().withheld, 1);
+    assert_eq!(unsigned.run(&for_bidders(room.log.as_bytes()).unwrap()[..]).unwrap().withheld, 1);
 
     let mut entries = room.entries();
     entries[6].retain(|name, _| ["seq", "previous", "hash"].contains(&name.as_str()));

@@ -11,7 +11,7 @@ use proptest::{collection, option};
 use serde_json::{Value, json};
 
 use self::steps::{Act, Amount, PADDLES, Sender, Step, catalogue, steps};
-use super::super::{Command, LotCommand, Source, Terms};
+use super::super::{Command, LotCommand, NextSale, Source, Terms};
 use super::model::{self, Coverage, Model, Phase};
 use super::{BEGIN, ROOM, Saleroom, listing, terms};
 use crate::catalogue::Listing;
@@ -89,12 +89,17 @@ fn compare(room: &Saleroom, model: &Model, name: &str) -> TestCaseResult {
 fn follow_model(lots: Vec<Listing>, steps: &[Step]) -> Result<Coverage, TestCaseError> {
     let mut model = Model::new(terms(), &lots);
     let mut room = Saleroom::new(terms(), lots);
+    take_steps(&mut room, &mut model, steps)?;
+    Ok(model.coverage)
+}
+
+fn take_steps(room: &mut Saleroom, model: &mut Model, steps: &[Step]) -> TestCaseResult {
     for step in steps {
-        let command = step.command(&room);
+        let command = step.command(room);
         let outcome = room.run(command.clone());
         let expected = model.apply(&command, outcome.unwrap_or(0));
         match (outcome, &expected) {
-            (Ok(_), Ok(())) => compare(&room, &model, step.0)?,
+            (Ok(_), Ok(())) => compare(room, model, step.0)?,
             (Err(reason), Err(reasons)) if reasons.contains(&reason) => {
                 model.coverage.insert(reason);
             }
@@ -102,8 +107,7 @@ fn follow_model(lots: Vec<Listing>, steps: &[Step]) -> Result<Coverage, TestCase
         }
         prop_assert_eq!(&room.sale().current, &model.current);
     }
-    model.lots.keys().try_for_each(|name| compare(&room, &model, name))?;
-    Ok(model.coverage)
+    model.lots.keys().try_for_each(|name| compare(room, model, name))
 }
 
 /// For cases that are too rare for every run to find them.
@@ -137,6 +141,26 @@ fn a_limit_covers_the_maximum_on_the_lot_of_a_lower_bid() {
 }
 
 #[test]
+fn a_later_sale_owes_nothing_to_the_one_before() {
+    check(30, (catalogue(), steps(), steps()), |(lots, earlier, later)| {
+        let mut room = Saleroom::new(terms(), lots.clone());
+        let mut model = Model::new(terms(), &lots);
+        take_steps(&mut room, &mut model, &earlier)?;
+        let pass = |name: &String| Command::Lot(name.clone(), LotCommand::Pass { seen: None });
+        let open = room.sale().lots().filter(|(_, lot)| lot.is_open());
+        let mut change: Vec<_> = open.map(|(name, _)| pass(name)).collect();
+        change.push(Command::Next(NextSale { drops_waiting: true, ..NextSale::default() }));
+        change.push(Command::List { lots, updates: false });
+        for command in change {
+            model.apply(&command, room.run(command.clone()).unwrap()).unwrap();
+        }
+        take_steps(&mut room, &mut model, &later)?;
+        prop_assert!(room.replayed().is_some());
+        Ok(())
+    });
+}
+
+#[test]
 fn any_commands_do_what_the_model_does() {
     let coverage = RefCell::new(Coverage::new());
     check(150, (catalogue(), steps()), |(lots, steps)| {
@@ -156,6 +180,7 @@ fn any_commands_do_what_the_model_does() {
         "a maximum's round is retracted",
         "a clerk's round is retracted",
         "a maximum that has not bid is retracted",
+        "a clerk's limit overrules a token's",
         "sold",
         "unsold under the hammer",
         "reopened",

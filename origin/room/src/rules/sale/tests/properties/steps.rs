@@ -4,7 +4,9 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::{collection, option};
 
-use super::super::super::{Band, Bid, Command, FLOOR, Identity, Increments, LotCommand};
+use super::super::super::{
+    Band, Bid, Command, FLOOR, Identity, Increments, LotCommand, Particulars,
+};
 use super::super::super::{Source, Terms};
 use super::super::model::step_above;
 use super::super::{ROOM, Saleroom, bid, listing, terms};
@@ -53,6 +55,7 @@ pub(super) enum Act {
     Plain(Box<LotCommand>),
     List { start: Option<u64>, reserve: Option<u64>, updates: bool },
     Register(&'static str, Option<u64>),
+    Enter(&'static str, Option<u64>),
     Terms { currency: &'static str, is_coarse: bool },
 }
 
@@ -126,6 +129,10 @@ impl Step {
             }
             Act::Register(paddle, limit) => {
                 Command::Register { paddle: paddle.into(), identity: identity_with(limit) }
+            }
+            Act::Enter(paddle, bid_limit) => {
+                let particulars = Particulars { name: None, bid_limit };
+                Command::Enter { paddle: paddle.into(), particulars }
             }
             Act::Terms { currency, is_coarse } => {
                 let increments = if is_coarse { coarse_table() } else { terms().increments };
@@ -201,6 +208,7 @@ fn act() -> impl Strategy<Value = Act> {
             .prop_map(|(seen, buyer)| Act::Close(seen, buyer)),
         2 => start().prop_map(Act::Start),
         2 => (paddle(), limit()).prop_map(|(paddle, limit)| Act::Register(paddle, limit)),
+        3 => (paddle(), limit()).prop_map(|(paddle, limit)| Act::Enter(paddle, limit)),
         2 => paddle().prop_map(Act::Buyer),
         1 => option::of(entry()).prop_map(Act::Pass),
         1 => plain(LotCommand::Withdraw),
