@@ -142,7 +142,9 @@ on(room, 'retraction', (retraction) => {
   bids = bids.filter(({ seq }) => !retraction.bids.includes(seq));
   showLot();
 });
-on(room, 'sale', ({ current }) => {
+on(room, 'sale', ({ current, sale, first_seq: firstSeq }) => {
+  for (const [name, lot] of lots) if (lot.sale < sale) lots.delete(name);
+  bids = bids.filter(({ seq }) => seq > firstSeq);
   onRostrum = current;
   showLot();
 });

@@ -12,7 +12,7 @@ import { element, find, setText, showNote, showStats } from './ui.js';
 /** @import { Bids } from './bidder-bids.js' */
 /** @import { SaleState } from './sale-state.js' */
 
-/** The download has all of this sale's. */
+/** The download has all, also those of the room's earlier sales. */
 const RECEIPTS_SHOWN = 50;
 
 /** @param {unknown} value */
@@ -53,6 +53,8 @@ function receiptRow(receipt, terms) {
  */
 export function showAccount(room, sale, bids, stream) {
   const receipts = () => bids.receipts?.all ?? [];
+  // Those from before the room was deleted would not verify with its log.
+  const ofThisLog = () => receipts().filter(({ time }) => time >= (sale.terms?.began_at ?? 0));
   /** @param {(string | null)[]} positions */
   const lotsIn = (...positions) => sale.lots.filter((lot) => positions.includes(bids.positionIn(lot)));
   /** @param {Lot} lot */
@@ -74,22 +76,21 @@ export function showAccount(room, sale, bids, stream) {
     patch(find('#won'), won.map(row));
     showTotals(won, terms);
     interests.show();
-    const newest = receipts().slice(-RECEIPTS_SHOWN).reverse();
+    const ofThisSale = ofThisLog().filter(({ seq = 0 }) => seq > terms.first_seq);
+    const newest = ofThisSale.slice(-RECEIPTS_SHOWN).reverse();
     patch(
       find('#receipts'),
       newest.map((receipt) => receiptRow(receipt, terms)),
     );
-    find('#save-receipts', HTMLButtonElement).disabled = newest.length === 0;
-    find('#remove-receipts').hidden = newest.length === 0;
+    find('#save-receipts', HTMLButtonElement).disabled = ofThisLog().length === 0;
+    find('#remove-receipts').hidden = receipts().length === 0;
     find('#save-log', HTMLButtonElement).disabled = !bids.mayBid;
     if (bids.receipts?.areStored === false) {
       showNote(find('#save-note'), 'This browser does not keep receipts: download them before you leave.', 'warn');
     }
   });
 
-  // Those of an earlier sale in this room would not verify with this one's log.
-  const ofThisSale = () => receipts().filter(({ time }) => time >= (sale.terms?.began_at ?? 0));
-  offerFile('#save-receipts', `${stream}-receipts.json`, () => jsonFile(ofThisSale()));
+  offerFile('#save-receipts', `${stream}-receipts.json`, () => jsonFile(ofThisLog()));
   find('#remove-receipts').addEventListener('click', () => {
     if (window.confirm('Receipts cannot be fetched again. Remove them?')) bids.receipts?.clear();
     sale.repaint();

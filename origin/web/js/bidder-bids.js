@@ -25,6 +25,8 @@ export class Bids {
   #standings = new Map();
   /** Lots on which the clerk has taken back this bidder's last bid. */
   #retracted = new Set();
+  /** The number of the sale that those are of. */
+  #sale = 0;
   #expiry = 0;
   #room;
   #onChange;
@@ -46,6 +48,10 @@ export class Bids {
       if (last && bids.includes(last.seq)) this.#retracted.add(lot);
       onChange();
     });
+    on(room, 'sale', ({ sale }) => {
+      if (sale !== this.#sale) this.#retracted.clear();
+      this.#sale = sale;
+    });
     on(room, 'reset', () => this.#standings.clear());
     on(room, 'state', () => {
       clearTimeout(this.#expiry);
@@ -64,8 +70,14 @@ export class Bids {
   }
 
   /** @param {Lot} lot */
-  maxOf({ lot }) {
-    return this.#standings.get(lot)?.max ?? null;
+  maxOf(lot) {
+    return this.#standingIn(lot)?.max ?? null;
+  }
+
+  /** @param {Lot} lot */
+  #standingIn({ lot, sale }) {
+    const standing = this.#standings.get(lot);
+    return standing?.sale === sale ? standing : undefined;
   }
 
   /**
@@ -78,7 +90,7 @@ export class Bids {
       return lot.state === 'closed' ? 'won' : 'leading';
     }
     if (lot.state === 'open' && this.#retracted.has(lot.lot)) return 'retracted';
-    if (!this.#standings.has(lot.lot)) return null;
+    if (!this.#standingIn(lot)) return null;
     if (lot.state === 'closed') return 'lost';
     if (lot.state === 'open' && lot.leader !== null) return 'outbid';
     return this.maxOf(lot) === null ? null : 'waiting';

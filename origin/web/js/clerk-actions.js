@@ -4,7 +4,7 @@ import { pause } from '../sdk/waiting.js';
 import { formatAmount } from './amounts.js';
 import { lotPath } from './clerk-api.js';
 import { FormDialog } from './form-dialog.js';
-import { SOURCES, UNNAMED, bidderText, counted, joined, leaderText } from './lot-text.js';
+import { SOURCES, UNNAMED, bidderText, counted, isSamePaddle, joined, leaderText } from './lot-text.js';
 import { sentenceOf } from './room-requests.js';
 import { find, setText, showNote } from './ui.js';
 
@@ -21,6 +21,7 @@ const CATALOGUE_WAIT_MS = 10_000;
 /** @type {Partial<Record<string, string>>} */
 const REFUSALS = {
   'unseen-bid': 'The lot stays open: another bid came first. Look, then press again.',
+  'over-limit': 'Not taken: that is past the bidder’s limit, which you can raise under “Bidders”.',
   'too-low': 'Not taken: that amount has been bid already.',
 };
 
@@ -100,7 +101,7 @@ export class Actions {
     this.#run(async () => {
       requireOpen(lot);
       if (!(lot.bid === null ? seen.isRead : this.#isKnown(seen))) throw new Error(`No hammer: ${JUST_CHANGED}`);
-      if (paddle && lot.source !== 'floor' && paddle !== lot.leader) {
+      if (paddle && lot.source !== 'floor' && !isSamePaddle(lot.leader, paddle)) {
         throw new Error(`No hammer: ${bidderText(paddle)} does not lead (${leaderText(lot) || 'no bids'}).`);
       }
       const subject = lot.source === 'floor' && paddle ? paddle : undefined;

@@ -50,8 +50,9 @@ export class Book {
    * A lot's secrets. They may be a moment older than the lot.
    * @param {Lot} lot
    */
-  secretsOf({ lot }) {
-    return this.#entries.get(lot)?.lot;
+  secretsOf({ lot, sale }) {
+    const secrets = this.#entries.get(lot)?.lot;
+    return secrets?.sale === sale ? secrets : undefined;
   }
 
   /**

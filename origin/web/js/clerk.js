@@ -3,6 +3,7 @@ import { keepScreenOn } from './awake.js';
 import { Actions } from './clerk-actions.js';
 import { announceBids } from './clerk-alert.js';
 import { ClerkApi } from './clerk-api.js';
+import { showBidders } from './clerk-bidders.js';
 import { Book } from './clerk-book.js';
 import { showCatalogue } from './clerk-catalogue.js';
 import { Desk } from './clerk-desk.js';
@@ -12,6 +13,7 @@ import { startKeys } from './clerk-keys.js';
 import { showLists } from './clerk-lists.js';
 import { startPrompts } from './clerk-prompts.js';
 import { showResults } from './clerk-results.js';
+import { offerNextSale, showEarlierSales } from './clerk-series.js';
 import { startTerms } from './clerk-terms.js';
 import { onClickOf } from './patch.js';
 import { joinSale } from './sale-page.js';
@@ -35,6 +37,8 @@ startTerms(api, sale);
 startImport(api, sale);
 showCatalogue(book);
 showResults(room, api, book, { stream, token });
+showEarlierSales(api, sale, stream);
+const loadBidders = showBidders(api, sale);
 
 startKeys(desk, {
   f: (seen) => actions.bid(seen, 'floor'),
@@ -57,7 +61,11 @@ onClickOf(document.body, 'close', (_, button) => button.closest('dialog')?.close
 onClickOf(find('#book'), 'remove', (seq, { dataset }) => actions.removeMax(dataset.of ?? '', seq));
 find('#add-lot').addEventListener('click', () => edit(null, 'lot'));
 
-const selectTab = startTabs(() => sale.repaint());
+const selectTab = startTabs(() => {
+  sale.repaint();
+  loadBidders();
+});
+offerNextSale(api, sale, () => selectTab('setup'));
 let isFirstPaint = true;
 sale.watch(() => {
   if (isFirstPaint && !sale.terms?.lots) selectTab('setup');

@@ -38,6 +38,16 @@ export function bidderText(subject) {
 }
 
 /**
+ * Whether a typed paddle stands for a bidder's: 12 does for 012.
+ * @param {string | null} paddle
+ * @param {string} typed
+ */
+export function isSamePaddle(paddle, typed) {
+  const plain = (/** @type {string} */ text) => text.replace(/^0+(?=\d+$)/, '');
+  return paddle !== null && plain(paddle) === plain(typed);
+}
+
+/**
  * `Internet · Paddle 12`.
  * @param {Lot} lot
  */

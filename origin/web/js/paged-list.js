@@ -1,8 +1,6 @@
-// A list of lots with a search field, of which one page is in the document.
+// A list with a search field, of which one page is in the document.
 import { patch } from './patch.js';
 import { element, find } from './ui.js';
-
-/** @import { Lot } from '../sdk/types.js' */
 
 /**
  * Lower case, without accents.
@@ -11,17 +9,21 @@ import { element, find } from './ui.js';
 const folded = (text) => text.normalize('NFD').replace(/\p{M}/gu, '').toLowerCase();
 
 /**
+ * @template Item
  * @typedef {object} ListOptions
  * @property {number} pageSize
- * @property {(isSearching: boolean) => Lot[]} lots
- * @property {(lot: Lot) => HTMLElement} row
+ * @property {string} noun what an item is called
+ * @property {(isSearching: boolean) => Item[]} items
+ * @property {(item: Item) => HTMLElement} row
  * @property {() => string} whenEmpty
- * @property {(lot: Lot) => string} [textOf] what a search looks at, beside the lot's number
+ * @property {(item: Item) => string} numberOf
+ * @property {(item: Item) => string} textOf what a search looks at, beside the number
  */
 
-export class LotList {
+/** @template {object} Item */
+export class PagedList {
   #page = 0;
-  /** @type {WeakMap<Lot, string>} */
+  /** @type {WeakMap<Item, string>} */
   #texts = new WeakMap();
   #count = element('span', { class: 'note' });
   #back = element('button', { type: 'button', class: 'small' }, 'Previous');
@@ -32,7 +34,7 @@ export class LotList {
 
   /**
    * @param {HTMLElement} root has an element with `data-rows`, and may have a search field
-   * @param {ListOptions} options
+   * @param {ListOptions<Item>} options
    */
   constructor(root, options) {
     this.#root = root;
@@ -53,42 +55,42 @@ export class LotList {
 
   show() {
     if (this.#root.closest('[hidden]')) return;
-    const { pageSize, row, whenEmpty } = this.#options;
+    const { pageSize, noun, row, whenEmpty } = this.#options;
     const query = folded(this.#search?.value.trim() ?? '');
-    const lots = query ? this.#matches(query) : this.#options.lots(false);
-    const lastPage = Math.max(Math.ceil(lots.length / pageSize) - 1, 0);
+    const items = query ? this.#matches(query) : this.#options.items(false);
+    const lastPage = Math.max(Math.ceil(items.length / pageSize) - 1, 0);
     this.#page = Math.min(Math.max(this.#page, 0), lastPage);
     const first = this.#page * pageSize;
-    const shown = lots.slice(first, first + pageSize);
+    const shown = items.slice(first, first + pageSize);
     patch(find('[data-rows]', HTMLElement, this.#root), shown.map(row));
 
-    const range = lastPage > 0 ? `${first + 1}–${first + shown.length} of ${lots.length}` : '';
-    const empty = query ? 'No lot matches.' : whenEmpty();
-    this.#count.textContent = lots.length > 0 ? range : empty;
+    const range = lastPage > 0 ? `${first + 1}–${first + shown.length} of ${items.length}` : '';
+    const empty = query ? `No ${noun} matches.` : whenEmpty();
+    this.#count.textContent = items.length > 0 ? range : empty;
     this.#back.hidden = this.#forward.hidden = lastPage === 0;
     this.#back.ariaDisabled = String(this.#page === 0);
     this.#forward.ariaDisabled = String(this.#page === lastPage);
   }
 
   /**
-   * The lot with that number, then those that have all the words.
+   * The item with that number, then those that have all the words.
    * @param {string} query
    */
   #matches(query) {
     const words = query.split(/\s+/);
-    const lots = this.#options.lots(true);
-    const named = lots.filter(({ lot }) => lot.toLowerCase() === query);
-    const others = lots.filter(
-      (lot) => !named.includes(lot) && words.every((word) => this.#textOf(lot).includes(word)),
+    const items = this.#options.items(true);
+    const named = items.filter((item) => this.#options.numberOf(item).toLowerCase() === query);
+    const others = items.filter(
+      (item) => !named.includes(item) && words.every((word) => this.#textOf(item).includes(word)),
     );
     return [...named, ...others];
   }
 
-  /** @param {Lot} lot */
-  #textOf(lot) {
-    let text = this.#texts.get(lot);
-    text ??= folded(`${lot.lot} ${lot.title} ${this.#options.textOf?.(lot) ?? lot.description ?? ''}`);
-    this.#texts.set(lot, text);
+  /** @param {Item} item */
+  #textOf(item) {
+    let text = this.#texts.get(item);
+    text ??= folded(`${this.#options.numberOf(item)} ${this.#options.textOf(item)}`);
+    this.#texts.set(item, text);
     return text;
   }
 }

@@ -133,6 +133,7 @@ export class SaleState {
   /** @param {Sale} terms */
   #takeTerms(terms) {
     const isNewCatalogue = terms.catalogue !== this.terms?.catalogue;
+    if (this.terms && terms.sale > this.terms.sale) this.#forgetSalesBefore(terms.sale);
     this.terms = terms;
     if (this.isSynced) this.#fetchCurrent();
     if (this.isSynced && isNewCatalogue) this.reload();
@@ -143,6 +144,7 @@ export class SaleState {
   #takeLot(lot) {
     // Lots from before the room had terms have no revision.
     if (lot.revision === undefined || lot.revision < (this.#lots.get(lot.lot)?.revision ?? 0)) return;
+    if (lot.sale < (this.terms?.sale ?? 0)) return;
     this.#lots.set(lot.lot, lot);
     this.repaint();
   }
@@ -150,6 +152,13 @@ export class SaleState {
   /** A new listener is sent only the open lots. */
   #fetchCurrent() {
     if (this.terms?.current && !this.current) this.refresh(this.terms.current);
+  }
+
+  /** @param {number} number */
+  #forgetSalesBefore(number) {
+    this.#lots = new Map([...this.#lots].filter(([, { sale }]) => sale >= number));
+    this.#order = [];
+    this.hasCatalogue = false;
   }
 
   #forget() {

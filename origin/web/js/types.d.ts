@@ -131,6 +131,30 @@ export interface ClerkLot extends Lot {
   clip: string | null;
 }
 
+/** A bidder's name and limit. */
+export interface Particulars {
+  name: string | null;
+  bid_limit: number | null;
+}
+
+/** A bidder with the name and the limit that count. */
+export interface Bidder extends Particulars {
+  paddle: string;
+  subject: string | null;
+  committed: number;
+  won: number;
+  token: Particulars | null;
+  entered: Particulars;
+}
+
+export interface EarlierSale {
+  sale: number;
+  title: string | null;
+  closed_at: number | null;
+  lots: number;
+  sold: number;
+}
+
 /** What is wrong in a catalogue file. */
 export interface ImportError {
   row: number | null;

@@ -211,6 +211,8 @@ export interface Receipt extends RoomMessage {
 
 /** A `sale` message: the terms, and where the sale is. Amounts are minor units. */
 export interface Sale {
+  /** Its number in the room, from 1. Lots and standings with a lower one are an earlier sale's. */
+  sale: number;
   title: string | null;
   currency: string;
   /** The currency's number of decimals. */
@@ -226,14 +228,18 @@ export interface Sale {
   lots: number;
   /** Changes when the catalogue must be fetched again. */
   catalogue: number;
-  /** Earlier receipts are not this sale's. */
+  /** When the room got its first terms. */
   began_at: number;
+  /** Bids and receipts with a lower `seq` are an earlier sale's. */
+  first_seq: number;
 }
 
 export type BidSource = 'online' | 'floor' | 'phone' | 'max';
 
 /** A lot of a sale, in a `lot` message or in the catalogue. */
 export interface Lot {
+  /** The number of its sale. */
+  sale: number;
   lot: string;
   title: string;
   description: string | null;
@@ -267,6 +273,7 @@ export interface Lot {
 
 /** A `standing` message: this client's part in a lot. */
 export interface Standing {
+  sale: number;
   lot: string;
   leading: boolean;
   max: number | null;

@@ -480,6 +480,50 @@ step('after a reload each bidder has the lots won, and receipts with which the l
     run('room', 'verify', log, '--receipt', receipts, '--keys', keys);
   }
   await checkPage(ben, 'bidder-account');
+});
+
+/** Fills the console's open dialog by its fields' labels, and sends it. */
+async function fillDialog(values) {
+  const dialog = clerk.page.locator('dialog[open]');
+  for (const [label, value] of Object.entries(values)) await dialog.getByLabel(label).fill(value);
+  await clerk.page.keyboard.press('Enter');
+  await dialog.waitFor({ state: 'detached' });
+}
+
+step('the next sale runs on the pages that are open, and the first keeps its results', async () => {
+  const first = fs.readFileSync(await clerk.download('Download CSV'), 'utf8');
+  await clerk.page.getByRole('button', { name: 'Begin the next sale' }).press('Enter');
+  await fillDialog({ 'Title of the next sale': 'Spring sale' });
+  await allShow({ '#sale-title': 'Spring sale' });
+  await ben.shows({ '#won': '', '#receipts': '' });
+  const buffer = Buffer.from('Lot,Title,Start\n1,Sextant,100\n');
+  await clerk.page.locator('#file').setInputFiles({ name: 'spring.csv', mimeType: 'text/csv', buffer });
+  await clerk.page.getByRole('button', { name: 'Import 1 lot' }).press('Enter');
+  await allShow({ '#title': 'Sextant' });
+
+  await clerk.tab('Bidders');
+  await clerk.shows({ [`#bidders [data-id="${ANN}"]`]: /Ann Example.*€0/, [`#bidders [data-id="${BEN}"]`]: /Ben/ });
+  await clerk.page.getByRole('button', { name: 'Add a bidder' }).press('Enter');
+  await fillDialog({ Paddle: '046', Name: 'Cy Caller', Limit: '100' });
+  await clerk.shows({ '#bidders [data-id="046"]': /Cy Caller€100/ });
+  await checkPage(clerk, 'clerk-bidders');
+
+  await clerk.tab('Sale');
+  await clerk.next('1');
+  await ann.bid(100);
+  await clerk.reads(100);
+  await clerk.keys('46t', /past the bidder’s limit/);
+  await clerk.hammer(100);
+  await expectSold('1', ANN, 'online', 100);
+  assert.deepEqual(await ann.page.locator('#won b').allTextContents(), ['1']);
+
+  await clerk.tab('Results');
+  assert.equal(fs.readFileSync(await clerk.download('Sale 1: CSV'), 'utf8'), first);
+  await checkPage(clerk, 'clerk-earlier');
+  run('room', 'verify', await ann.download('Download log'), '--receipt', await ann.download('Download receipts'));
+});
+
+step('a bidder whose token is refused is told so, and no page has had an error', async () => {
   await ben.page.evaluate(() => Object.assign(window.headwater.room, { token: 'no longer valid' }));
   await ben.shows({ '#standing': 'Not connected', '#bid': 'Not connected' });
   for (const { page } of [clerk, ann, board]) assert.deepEqual(page.failures, []);

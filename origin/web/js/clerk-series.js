@@ -1,0 +1,94 @@
+// Begins the room's next sale, and gives the results of its earlier ones.
+import { saveFile } from './download.js';
+import { FormDialog } from './form-dialog.js';
+import { UNNAMED, counted, dateText } from './lot-text.js';
+import { onClickOf, patch } from './patch.js';
+import { sentenceOf } from './room-requests.js';
+import { cell, figureCell } from './table.js';
+import { element, find, setText, showNote } from './ui.js';
+
+/** @import { ClerkApi } from './clerk-api.js' */
+/** @import { SaleState } from './sale-state.js' */
+/** @import { EarlierSale } from './types.js' */
+
+/** @param {EarlierSale} earlier */
+function earlierRow({ sale, title, closed_at: closedAt, lots, sold }) {
+  const buttons = Object.entries({ comma: 'CSV', semicolon: 'With semicolons' }).map(([separator, label]) => {
+    const about = { 'data-sale': sale, 'data-separator': separator, 'aria-label': `Sale ${sale}: ${label}` };
+    return element('button', { type: 'button', class: 'small', ...about }, label);
+  });
+  return element(
+    'tr',
+    { 'data-id': sale },
+    element('th', { scope: 'row' }, String(sale)),
+    cell(title ?? ''),
+    cell(closedAt === null ? '' : dateText(closedAt)),
+    figureCell(`${sold} of ${lots}`),
+    cell(element('div', { class: 'actions' }, ...buttons)),
+  );
+}
+
+/**
+ * @param {ClerkApi} api
+ * @param {SaleState} sale
+ * @param {string} stream
+ */
+export function showEarlierSales(api, sale, stream) {
+  const note = find('#series-note');
+  /** The sale whose predecessors are shown, or are being fetched. */
+  let shownFor = 1;
+
+  sale.watch(async () => {
+    const number = sale.terms?.sale ?? 1;
+    find('#earlier').hidden = number === 1;
+    if (number === 1) shownFor = 1;
+    if (number === shownFor || find('#results').hidden) return;
+    shownFor = number;
+    try {
+      /** @type {{sales: EarlierSale[]}} */
+      const { sales } = await api.get('sale/earlier');
+      patch(find('#earlier tbody'), sales.map(earlierRow));
+      showNote(note, '');
+    } catch (error) {
+      shownFor = 0;
+      showNote(note, sentenceOf(error));
+    }
+  });
+
+  onClickOf(find('#earlier'), 'sale', async (number, { dataset }) => {
+    showNote(note, '');
+    try {
+      const results = await api.file(`results.csv?sale=${number}&separator=${dataset.separator}`);
+      saveFile(`${stream}-results-${number}.csv`, results);
+    } catch (error) {
+      showNote(note, sentenceOf(error));
+    }
+  });
+}
+
+/**
+ * @param {ClerkApi} api
+ * @param {SaleState} sale
+ * @param {() => void} onBegun
+ */
+export function offerNextSale(api, sale, onBegun) {
+  const [button, dialog] = [find('#next-sale', HTMLButtonElement), new FormDialog('#next-sale-dialog')];
+  sale.watch(() => {
+    button.disabled = !sale.hasCatalogue || !sale.terms?.lots;
+  });
+  button.addEventListener('click', () => {
+    const [ends, open, waiting] = [sale.terms?.sale, sale.open.at(0), sale.waiting.length];
+    showNote(find('#series-note'), open ? `Lot ${open.lot} is still open: close it first.` : '');
+    if (open) return;
+    const unnamed = sale.lots.filter(({ outcome, leader }) => outcome === 'sold' && leader === UNNAMED);
+    const losses = [
+      waiting > 0 && `${counted(waiting, 'waiting lot')} will be dropped, with any maximums.`,
+      unnamed.length > 0 && `${counted(unnamed.length, 'sold lot')} will stay without a buyer’s paddle.`,
+    ];
+    setText('#next-sale-losses', losses.filter(Boolean).join(' '));
+    dialog.open({ title: '' }, 'title', async () => {
+      await api.change('POST', 'sale/next', { title: dialog.value('title') || undefined, ends, force: waiting > 0 });
+      onBegun();
+    });
+  });
+}
