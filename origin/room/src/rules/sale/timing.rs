@@ -1,5 +1,7 @@
 //! What time does to the lots of a sale.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use super::{Command, LotCommand, Sale, SaleLot};
 use crate::rules::INTEGER_MAX;
 use crate::rules::clock::{Moment, Timer};
@@ -7,6 +9,8 @@ use crate::rules::lot::State;
 
 /// Keeps the answer to a batch, which has its closings, below the cluster's message limit.
 const CLOSINGS_MAX: usize = 100;
+/// After an outage, lots stay as far apart as they were, up to this.
+const STAGGER_MAX_MS: u64 = 15_000;
 
 impl Sale {
     fn timer_of(&self, lot: &SaleLot) -> Option<Timer> {
@@ -25,10 +29,35 @@ impl Sale {
         self.lots.iter().filter_map(|(name, lot)| Some((name, self.timer_of(lot)?)))
     }
 
+    /// Where an outage until `time` moves the ends of lots. Those that are near get the extension, and
+    /// later ones make way, so that the lots still close one after another.
+    fn moved_ends(&self, time: u64, margin: u64) -> BTreeMap<u64, u64> {
+        let takes_bids = |timer: &Timer| timer.is_open || timer.due <= time;
+        let timers = self.timers().map(|(_, timer)| timer).filter(takes_bids);
+        let ends: BTreeSet<_> = timers.filter_map(|timer| timer.movable_end).collect();
+        let near = time.saturating_add(self.terms.extend_by_ms);
+        let mut moved = BTreeMap::<u64, u64>::new();
+        for end in ends {
+            let gap_after = |old: &u64| (end - old).min(STAGGER_MAX_MS);
+            let earliest = match moved.last_key_value() {
+                Some((old, new)) if end < near => new.saturating_add(gap_after(old)),
+                // Closer together, so that the sale catches up and most lots keep their times.
+                Some((old, new)) => new.saturating_add(gap_after(old) * 3 / 4),
+                None if end < near => near.saturating_add(margin),
+                None => break,
+            };
+            if earliest.min(INTEGER_MAX) <= end {
+                break;
+            }
+            moved.insert(end, earliest.min(INTEGER_MAX));
+        }
+        moved
+    }
+
     /// The commands that bring the lots up to a moment, in the catalogue's order.
     pub(in crate::rules) fn due_commands(&self, moment: Moment) -> Vec<Command> {
         let (time, extend_by) = (moment.time, self.terms.extend_by_ms);
-        let until = time.saturating_add(extend_by).min(INTEGER_MAX);
+        let moved = moment.outage_margin.map(|margin| self.moved_ends(time, margin));
         let (mut commands, mut closings) = (Vec::new(), 0);
         for lot in self.lots_after(None).into_iter().flatten() {
             let Some(timer) = self.timer_of(lot) else { continue };
@@ -39,9 +68,8 @@ impl Sale {
                 true => {}
             }
             let ended_by = if extend_by > 0 { moment.confirmed } else { time };
-            let is_near_end = timer.movable_end.is_some_and(|end| end < until);
-            if let Some(margin) = moment.outage_margin.filter(|_| is_near_end) {
-                ask(LotCommand::Extend(until.saturating_add(margin).min(INTEGER_MAX)));
+            if let Some(end) = timer.movable_end.and_then(|end| moved.as_ref()?.get(&end)) {
+                ask(LotCommand::Extend(*end));
             } else if lot.has_ended(ended_by) && closings < CLOSINGS_MAX {
                 closings += 1;
                 ask(LotCommand::End);

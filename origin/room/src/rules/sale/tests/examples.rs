@@ -266,6 +266,26 @@ fn an_election_extends_a_timed_lot_and_a_restore_takes_its_end_away() {
 }
 
 #[test]
+fn after_an_outage_lots_still_close_one_after_another() {
+    let timed = |(number, end): (usize, u64)| Listing {
+        opens_at: Some(BEGIN + 100),
+        closes_at: Some(BEGIN + end * 1_000),
+        ..listing(&number.to_string())
+    };
+    let lots = [10, 10, 15, 45, 70, 200].into_iter().enumerate().map(timed).collect();
+    let room = &mut Saleroom::new(Terms { extend_by_ms: 3_000, ..terms() }, lots);
+    run_until(room, 1_000);
+    for (back_at, expected) in [(40, [43, 43, 48, 59, 70, 200]), (41, [44, 44, 48, 59, 70, 200])] {
+        room.rooms.leader_changed();
+        room.time = BEGIN + back_at * 1_000;
+        room.commit(Vec::new(), Vec::new());
+        let end_of = |lot: &String| (room.lot(lot)["closes_at"].as_u64().unwrap() - BEGIN) / 1_000;
+        assert_eq!(Vec::from_iter(order(room).iter().map(end_of)), expected);
+    }
+    room.replayed();
+}
+
+#[test]
 fn many_lots_that_end_at_once_close_in_small_batches() {
     let timed = |number: usize| Listing {
         opens_at: Some(BEGIN + 100),
