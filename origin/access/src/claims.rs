@@ -70,6 +70,8 @@ pub(crate) struct Claims {
     paddle: Option<Value>,
     name: Option<Value>,
     bid_limit: Option<Value>,
+    /// It only orders a bidder's tokens, so any form is accepted.
+    iat: Option<Value>,
     api: Option<bool>,
     admin: Option<bool>,
     preview: Option<bool>,
@@ -146,6 +148,8 @@ impl Claims {
                 .map_err(|why| Reason::TokenMalformed.because(format!("the token's {why}")))?,
             _ => None,
         };
+        let issued = self.iat.as_ref().and_then(Value::as_f64).map(|seconds| seconds as u64);
+        let sale = sale.map(|rights| Box::new(SaleRights { issued, ..*rights }));
         let room = RoomRights::named(texts(room.as_ref()));
         if request.protocol == Protocol::Room && room.is_none() && !admin {
             return Err(Reason::NoRight.because("the token needs a room claim, such as [\"read\"]"));

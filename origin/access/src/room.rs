@@ -51,6 +51,8 @@ pub struct SaleRights {
     pub name: Option<String>,
     /// In minor units.
     pub bid_limit: Option<u64>,
+    /// The token's `iat`.
+    pub issued: Option<u64>,
 }
 
 impl SaleRights {
@@ -79,6 +81,7 @@ impl SaleRights {
                 .and_then(Value::as_str)
                 .map(|name| name.chars().take(NAME_CHARS_MAX).collect()),
             bid_limit: bid_limit.map(read_limit).transpose()?,
+            issued: None,
         };
         Ok((rights != Self::default()).then(|| Box::new(rights)))
     }

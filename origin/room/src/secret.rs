@@ -44,9 +44,9 @@ impl Secret {
         Self(context.sign().as_ref().try_into().unwrap_or_default())
     }
 
-    /// The key of the messages for one bidder.
-    pub(crate) fn of_bidder(&self, paddle: &str) -> Self {
-        self.derive("bidder", paddle)
+    /// The key of the messages for one bidder. Another account with its paddle has another.
+    pub(crate) fn of_bidder(&self, paddle: &str, subject: Option<&str>) -> Self {
+        self.derive("bidder", paddle).derive("account", subject.unwrap_or(paddle))
     }
 
     /// The key of the messages for the clerks.

@@ -201,9 +201,10 @@ fn sign(args: &SignArgs) -> anyhow::Result<()> {
         // A leading dash would look like a flag.
         None => signing::random_text(12).map_err(Error::msg)?.replace('-', "x"),
     };
+    let now = unix_now();
     let mut claims = json!({
         "play": args.play, "publish": args.publish, "api": args.api, "admin": args.admin,
-        "exp": unix_now() + args.expires.as_secs(), "sub": args.subject, "jti": id,
+        "iat": now, "exp": now + args.expires.as_secs(), "sub": args.subject, "jti": id,
         "max_sessions": args.max_sessions, "preview": args.preview, "networks": args.network,
         "countries": args.country, "iss": args.issuer, "aud": args.audience, "room": args.room,
         "paddle": args.paddle, "name": args.name, "bid_limit": args.bid_limit,

@@ -96,12 +96,11 @@ async fn a_clerk_is_named_by_this_services_tokens_and_an_unreadable_limit_is_ref
             "{claims}"
         );
     }
-    let claims =
-        json!({ "room": "bid", "paddle": 12, "name": { "given": "Ann" }, "bid_limit": 5e3 });
+    let claims = json!({ "room": "bid", "paddle": 12, "name": { "given": "Ann" }, "bid_limit": 5e3, "iat": 7.5 });
     let rights = sale_rights(&origin, SECRET, claims).await.unwrap();
     assert_eq!(
-        (rights.paddle.as_deref(), rights.name, rights.bid_limit),
-        (Some("12"), None, Some(5_000))
+        (rights.paddle.as_deref(), rights.name, rights.bid_limit, rights.issued),
+        (Some("12"), None, Some(5_000), Some(7))
     );
     for (member, value) in
         [("bid_limit", json!("5000")), ("bid_limit", json!(-1)), ("paddle", json!(" "))]

@@ -6,7 +6,7 @@ use super::Host;
 use crate::entry::Head;
 use crate::feed::{Effect, Feed, SALE_TOPIC, sale_lot_topic};
 use crate::rules::SaleRoom;
-use crate::rules::sale::SaleLot;
+use crate::rules::sale::{Displaced, SaleLot, paddle_taken};
 use crate::sealed;
 use crate::secret::Secret;
 
@@ -59,13 +59,23 @@ impl Host {
         if sale.revision > since || !is_introduced {
             self.send(feed, Effect::State(SALE_TOPIC.to_owned()), json!(sale.view()), now);
         }
+        for Displaced { paddle, subject, .. } in
+            sale.displaced.iter().take_while(|displaced| displaced.seq > since)
+        {
+            let has_it_back = sale.token_of(paddle).is_some_and(|token| token.subject == *subject);
+            if !has_it_back {
+                let key = secret.of_bidder(paddle, subject.as_deref());
+                self.send_sealed(feed, key, &paddle_taken(), now);
+            }
+        }
         for (name, lot) in
             sale.lots().filter(|(_, lot)| lot.revision.max(lot.book_revision) > since)
         {
             for (paddle, _) in lot.parties.iter().filter(|(_, changed)| **changed > since) {
+                let subject = sale.token_of(paddle).and_then(|token| token.subject.as_deref());
                 self.send_sealed(
                     feed,
-                    secret.of_bidder(paddle),
+                    secret.of_bidder(paddle, subject),
                     &lot.standing_of(paddle).describe(),
                     now,
                 );

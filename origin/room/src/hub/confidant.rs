@@ -11,6 +11,7 @@ use super::{Hub, Visitor};
 use crate::cursor::{Cursor, Position};
 use crate::feed::{Feed, Message, SALE_TOPIC};
 use crate::message::{Refused, merge};
+use crate::rules::sale::{Standing, paddle_taken};
 use crate::sealed;
 use crate::secret::Secret;
 
@@ -84,11 +85,12 @@ impl Confidant {
         cursor: Cursor,
         now: u64,
     ) -> Vec<(Cursor, String)> {
-        let standings = confided.standings.iter().map(|standing| {
-            let mut message = standing.describe();
-            merge(&mut message, json!({ "cursor": cursor.to_string(), "time": now }));
-            (cursor, message.to_string())
-        });
+        let standings = confided.standings.iter().map(Standing::describe);
+        let standings =
+            standings.chain(confided.is_paddle_taken.then(paddle_taken)).map(|mut message| {
+                merge(&mut message, json!({ "cursor": cursor.to_string(), "time": now }));
+                (cursor, message.to_string())
+            });
         let later = feed.after(asked_at, usize::MAX);
         let passed = later.iter().take_while(|message| message.cursor.position <= cursor.position);
         let missed = passed.filter_map(|message| {
@@ -106,7 +108,7 @@ impl Confidant {
         let addressee = sealed::addressee(message)?;
         let (_, key) = keys.iter().find(|(tag, _)| tag == addressee)?;
         let text = sealed::open(*key, message)?;
-        (message.cursor.seq > *seq || !text.contains(r#""kind":"standing""#)).then_some(text)
+        (message.cursor.seq > *seq || text.contains(r#""kind":"book""#)).then_some(text)
     }
 }
 

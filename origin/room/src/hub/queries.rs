@@ -81,6 +81,7 @@ pub(super) struct Confided {
     pub(super) standings: Vec<Standing>,
     /// The sale has yet to learn what the listener's token says.
     pub(super) is_unregistered: bool,
+    pub(super) is_paddle_taken: bool,
 }
 
 impl Query {
@@ -165,17 +166,18 @@ impl Hub {
     ) -> Result<String, Refused> {
         if query.needs_clerk() || matches!(query, Query::Confide { .. }) {
             let vouched = self.node.vouch(room, proof).await.map_err(unavailable)?;
-            let Vouched { paddle: proven, is_clerk } = vouched;
+            let Vouched { paddle: proven, subject, is_clerk } = vouched;
             if query.needs_clerk() && !is_clerk {
                 let detail = "a relay gets a sale's secrets only for a token with the right \
                               `clerk` or `admin`: send one, or ask an origin";
                 return Err(Refused::new("not-allowed", detail));
             }
-            if let Query::Confide { paddle, as_clerk, .. } = &mut query {
+            if let Query::Confide { paddle, as_clerk, identity, .. } = &mut query {
                 // Anybody may take a guest's name.
                 paddle.take_if(|asked| {
                     !asked.starts_with(GUEST_PREFIX) && Some(&*asked) != proven.as_ref()
                 });
+                identity.subject = subject.filter(|_| *paddle == proven);
                 *as_clerk &= is_clerk;
             }
         }
@@ -233,15 +235,18 @@ fn answer(rooms: &Rooms, name: &str, query: &Query, now: u64) -> Result<Answer, 
             json(&lots.iter().map(against).collect::<Vec<_>>())
         }
         Query::Confide { paddle, as_clerk, identity, .. } => {
-            let own = paddle.iter().map(|paddle| secret.of_bidder(paddle));
-            json(&Confided {
-                seq: rooms.head(name).seq,
-                keys: own.chain(as_clerk.then(|| secret.of_clerks())).collect(),
-                standings: paddle.iter().flat_map(|paddle| sale.standings_of(paddle)).collect(),
-                is_unregistered: paddle
-                    .iter()
-                    .any(|paddle| sale.token_of(paddle) != Some(identity)),
-            })
+            let mut confided = Confided { seq: rooms.head(name).seq, ..Confided::default() };
+            confided.keys.extend(as_clerk.then(|| secret.of_clerks()));
+            if let Some(paddle) = paddle {
+                confided.keys.push(secret.of_bidder(paddle, identity.subject.as_deref()));
+                let holder = sale.token_of(paddle);
+                if holder.is_none_or(|holder| holder.subject == identity.subject) {
+                    confided.standings = sale.standings_of(paddle);
+                }
+                confided.is_unregistered = sale.is_news(paddle, identity);
+                confided.is_paddle_taken = sale.token_that_counts(paddle, identity).is_err();
+            }
+            json(&confided)
         }
         Query::Bidders { after } => {
             let mut bidders = sale.bidders_after(after).take(PAGE_BIDDERS_MAX);

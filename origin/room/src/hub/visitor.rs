@@ -39,5 +39,7 @@ impl Visitor {
 #[doc(hidden)]
 pub struct Vouched {
     pub(crate) paddle: Option<String>,
+    /// As in an [`Identity`].
+    pub(crate) subject: Option<String>,
     pub(crate) is_clerk: bool,
 }

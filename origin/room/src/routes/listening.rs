@@ -32,6 +32,7 @@ pub(super) struct Listening {
     pub(super) listener: Listener,
     pub(super) visitor: Visitor,
     pub(super) takes_guests: bool,
+    pub(super) cluster: String,
     pub(super) ticket: Ticket,
     pub(super) closing: CancellationToken,
 }
@@ -50,7 +51,7 @@ impl Listening {
         let cursor = self.listener.cursor();
         let welcome = json!({
             "kind": "welcome", "cursor": cursor.to_string(), "time": self.hub.now(), "subject": client.subject,
-            "rights": rights, "guests": self.takes_guests,
+            "rights": rights, "guests": self.takes_guests, "cluster": self.cluster,
         });
         (cursor, welcome.to_string())
     }

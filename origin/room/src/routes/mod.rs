@@ -85,12 +85,12 @@ impl<'a> Visit<'a> {
     fn visitor(&self, grant: &Grant) -> Result<Visitor, Problem> {
         let (access, AccessRequest { address, nearness, .. }) =
             (&self.context.access, &self.question);
-        let SaleRights { clerk, paddle, name, bid_limit, .. } =
+        let SaleRights { clerk, paddle, name, bid_limit, issued, .. } =
             access.sale_rights(&self.question, grant);
         let subject = grant.subject().map(str::to_owned);
         let hidden =
             subject.clone().filter(|subject| paddle.as_ref().is_some_and(|shown| shown != subject));
-        let identity = Identity { subject: hidden, name, limit: bid_limit };
+        let identity = Identity { subject: hidden, name, limit: bid_limit, issued };
         let mut client = Client {
             room: self.room.clone(),
             subject: paddle.or(subject),
@@ -149,7 +149,16 @@ impl<'a> Visit<'a> {
             .listen_for(&visitor, after)
             .map_err(|refused| errors::limit_reached(refused.detail, 5))?;
         let (hub, closing) = (Arc::clone(&rooms.hub), self.context.closing.clone());
-        Ok(Listening { visitor, takes_guests: self.takes_guests(), hub, listener, ticket, closing })
+        let cluster = rooms.cluster_tag().to_owned();
+        Ok(Listening {
+            cluster,
+            visitor,
+            takes_guests: self.takes_guests(),
+            hub,
+            listener,
+            ticket,
+            closing,
+        })
     }
 }
 

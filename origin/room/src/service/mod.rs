@@ -18,6 +18,7 @@ use http::{HeaderMap, Response};
 pub use self::node::Replicated;
 use self::node::{CALL_PREFIX, Surroundings};
 use crate::Replica;
+use crate::entry::Hash;
 use crate::hub::Hub;
 
 /// Answers a request for the page `clerk`, `sale` or `board`.
@@ -31,6 +32,7 @@ pub struct RoomService {
     replica: Arc<Replica>,
     /// The demo's room, which takes guests.
     pub(crate) demo: OnceLock<StreamName>,
+    cluster_tag: OnceLock<String>,
     pub(crate) clips: Arc<dyn Clips>,
     pub(crate) pages: SalePages,
 }
@@ -56,6 +58,7 @@ impl RoomService {
             hub,
             replica,
             demo: OnceLock::new(),
+            cluster_tag: OnceLock::new(),
             clips,
             pages,
         })
@@ -65,6 +68,12 @@ impl RoomService {
     pub fn demo_sale(&self, room: StreamName) -> impl Future<Output = ()> + use<> {
         self.demo.get_or_init(|| room.clone());
         crate::demo::run(Arc::clone(&self.hub), room)
+    }
+
+    /// Tells this cluster from one that is restored from its backup.
+    pub(crate) fn cluster_tag(&self) -> &str {
+        let id = || Hash::of(self.context.cluster.status().cluster.as_bytes());
+        self.cluster_tag.get_or_init(|| format!("{:016x}", id().short()))
     }
 
     pub(crate) fn is_origin(&self) -> bool {

@@ -230,8 +230,10 @@ impl Node for Surroundings {
         let Some(grant) = grant else { return Ok(Vouched::default()) };
         let (sale, may_bid) =
             (access.sale_rights(&request, &grant), access.room_rights(&request, &grant).bid);
+        let is_hidden = |subject: &&str| sale.paddle.as_ref().is_some_and(|shown| shown != subject);
+        let subject = grant.subject().filter(is_hidden).map(str::to_owned);
         let paddle = sale.paddle.or(grant.subject().map(str::to_owned)).filter(|_| may_bid);
-        Ok(Vouched { paddle, is_clerk: sale.clerk })
+        Ok(Vouched { paddle, subject, is_clerk: sale.clerk })
     }
 
     fn closing_receivers(&self) -> Option<BTreeSet<String>> {

@@ -41,6 +41,8 @@ pub struct Report {
     /// The number of lots of its sales, if it has any and all that is needed to repeat them.
     pub replayed_lots: Option<usize>,
     pub(crate) replay: Replay,
+    /// The number of the sale that the last entry is of, unless that is the first.
+    later_sale: Option<u64>,
 }
 
 /// A receipt's entry.
@@ -92,6 +94,8 @@ impl Audit {
                     return Err(self.blame(index, Fault::OtherReceipt { line, member }));
                 }
                 let (seq, content) = (report.chain.entries, entry.content(&self.receipts[index]));
+                let in_sale = report.later_sale.map(|number| format!(" in sale {number}"));
+                let content = content.map(|content| content + &in_sale.unwrap_or_default());
                 report.receipts[index] = Receipted { seq, content, retracted: None };
             }
             report.note_retraction(&entry.members);
@@ -185,6 +189,9 @@ impl Report {
             return Err(format!("entry {seq} is withheld, which no entry of a sale may be"));
         }
         (self.chain.entries, self.chain.hash) = (seq, hash);
+        if member("action") == "next" {
+            self.later_sale = member("sale").as_u64();
+        }
         self.withheld += u64::from(is_withheld);
         self.sealed += u64::from(members.contains_key("sealed") && private.is_none());
         if self.sealed == 0 {

@@ -90,13 +90,16 @@ pub(super) struct NextBody {
     ends: Option<u32>,
     /// Also if lots are waiting. They are dropped with their maximums.
     force: Option<bool>,
+    /// The names and limits that clerks have entered stay with their paddles.
+    keep_bidders: Option<bool>,
 }
 
 impl NextBody {
     pub(super) fn command(self) -> Result<Command, Refused> {
         let title = self.title.map(|given| text(&given, "title", TEXT_MAX)).transpose()?;
         let drops_waiting = self.force == Some(true);
-        Ok(Command::Next(NextSale { title, ends: self.ends, drops_waiting }))
+        let keeps_bidders = self.keep_bidders == Some(true);
+        Ok(Command::Next(NextSale { title, ends: self.ends, drops_waiting, keeps_bidders }))
     }
 }
 

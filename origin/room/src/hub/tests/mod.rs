@@ -315,12 +315,13 @@ impl Node for TestNode {
         Some(vec![7; 32])
     }
 
-    /// A proof is a paddle, or `clerk`.
+    /// A proof is a paddle and perhaps an account, or `clerk`.
     async fn vouch(&self, _: &StreamName, proof: &[u8]) -> Result<Vouched, String> {
         if self.world.shared.lock().access_is_down {
             return Err("the access webhook does not answer".into());
         }
-        Ok(Vouched { paddle: String::from_utf8(proof.to_vec()).ok(), is_clerk: proof == b"clerk" })
+        let mut words = str::from_utf8(proof).unwrap().split(' ').map(str::to_owned);
+        Ok(Vouched { paddle: words.next(), subject: words.next(), is_clerk: proof == b"clerk" })
     }
 
     fn closing_receivers(&self) -> Option<BTreeSet<String>> {

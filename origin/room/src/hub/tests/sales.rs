@@ -317,6 +317,34 @@ async fn a_listeners_limit_binds_the_clerk_and_is_logged_once_also_after_an_outa
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_account_that_has_lost_its_paddle_is_told_so_and_nothing_else() {
+    let world = begin(vec![listing("1"), listing("2")]).await;
+    let account = |subject: &str, issued| Visitor {
+        identity: Identity { subject: Some(subject.into()), issued, ..Identity::default() },
+        proof: format!("12 {subject}").into(),
+        ..visitor("12")
+    };
+    let (ann, nina) = (account("ann", Some(1)), account("nina", Some(2)));
+    let connect = |visitor: &Visitor| world.hub(RELAY).listen_for(visitor, None).unwrap();
+    let mut left_open = connect(&ann);
+    heard(&mut left_open).await;
+    clerk(&world, 1).command(Command::Bid(bid("1", "12", Source::Max, 200))).await.unwrap();
+    heard(&mut left_open).await;
+    let mut ninas = connect(&nina);
+    assert_eq!(of_kind(&heard(&mut ninas).await, "standing", &["max"]), json!([[200]]));
+    let maximum = json!({ "kind": "max-bid", "id": 1, "lot": "2", "amount": 300 }).to_string();
+    world.hub(2).handle_as(&nina, &maximum, None).await;
+    assert_eq!(of_kind(&heard(&mut ninas).await, "standing", &["max"]), json!([[300]]));
+
+    let under_ninas_name = Visitor { identity: nina.identity.clone(), ..ann.clone() };
+    for mut listener in [left_open, connect(&ann), connect(&under_ninas_name)] {
+        let messages = heard(&mut listener).await;
+        assert_eq!(of_kind(&messages, "standing", &[]), json!([]));
+        assert_eq!(of_kind(&messages, "paddle-taken", &[]), json!([[]]));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn older_nodes_get_plain_bids_and_no_part_in_a_sale() {
     let world = World::start(2).await;
     world.launch(RELAY, &[]);

@@ -13,15 +13,27 @@ use crate::rules::Refusal;
 const BIDDERS_MAX: usize = 100_000;
 /// The longest number that is looked for with leading zeros.
 const PADDLE_DIGITS_MAX: usize = 12;
+/// Those that a host has not told by then learn it when they next connect or bid.
+const DISPLACED_MAX: usize = 256;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Bidder {
     /// `None` while only clerks have named the paddle.
     pub(super) token: Option<Identity>,
+    /// Its token's holder has bid, so that no other account can take the paddle.
+    pub(super) has_bid: bool,
     /// It overrules the token.
     pub(super) entered: Particulars,
     /// Those in which it has taken part.
     pub(super) lots: BTreeSet<String>,
+}
+
+/// An account whose paddle has gone to another's newer token.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Displaced {
+    pub(crate) paddle: String,
+    pub(crate) subject: Option<String>,
+    pub(crate) seq: u64,
 }
 
 /// A bidder, as clerks see it. Amounts are in minor units, without the premium.
@@ -56,9 +68,32 @@ impl Bidder {
 }
 
 impl Sale {
-    /// What the last token with this paddle has said.
+    /// The token that counts for a paddle.
     pub(crate) fn token_of(&self, paddle: &str) -> Option<&Identity> {
         self.bidders.get(paddle)?.token.as_ref()
+    }
+
+    /// Which counts for a paddle: the token that is shown, or a newer one of the same account.
+    pub(crate) fn token_that_counts<'a>(
+        &'a self,
+        paddle: &str,
+        shown: &'a Identity,
+    ) -> Result<&'a Identity, SaleRefusal> {
+        let Some(Bidder { token: Some(known), has_bid, .. }) = self.bidders.get(paddle) else {
+            return Ok(shown);
+        };
+        let is_older = shown.issued < known.issued;
+        if shown.subject != known.subject && (is_older || *has_bid) {
+            return Err(SaleRefusal::PaddleTaken);
+        }
+        Ok(if is_older { known } else { shown })
+    }
+
+    /// Whether a token counts for its paddle, and says something that the sale does not know.
+    pub(crate) fn is_news(&self, paddle: &str, shown: &Identity) -> bool {
+        let nothing = Identity::default();
+        let known = self.token_of(paddle).unwrap_or(&nothing);
+        self.token_that_counts(paddle, shown).is_ok_and(|token| !token.says_the_same_as(known))
     }
 
     /// For an unknown number: the known paddle that differs from it only in leading zeros.
@@ -117,6 +152,15 @@ impl Sale {
     ) -> u64 {
         let seq = journal.bidder(paddle, identity);
         self.adopt(paddle, seq);
+        let before = self.token_of(paddle).map(|known| known.subject.clone());
+        if before.as_ref() != Some(&identity.subject) {
+            let displaced = |subject| Displaced { paddle: paddle.to_owned(), subject, seq };
+            before.map(displaced).into_iter().for_each(|one| self.displaced.push_front(one));
+            self.displaced.truncate(DISPLACED_MAX);
+            // The new account has yet to get the paddle's standings.
+            let lots = self.bidders.get(paddle).map(|bidder| bidder.lots.clone());
+            lots.iter().flatten().for_each(|name| self.involve(name, paddle, seq));
+        }
         self.change_bidder(paddle, seq, |bidder| bidder.token = Some(identity.clone()));
         seq
     }

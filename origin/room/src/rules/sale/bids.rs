@@ -22,9 +22,9 @@ impl Sale {
             }
             None => self.admit(bid, journal.time)?,
         };
-        let known = self.token_of(&bid.paddle);
-        let is_news = |identity: &&Identity| **identity != known.cloned().unwrap_or_default();
-        if let Some(identity) = bid.identity.as_ref().filter(is_news) {
+        if let Some(identity) = &bid.identity
+            && self.is_news(&bid.paddle, identity)
+        {
             self.register(&bid.paddle, identity, journal);
         }
         let Some(lot) = self.lots.get_mut(&bid.lot) else { return Err(Refusal::NotOpen) };
@@ -42,6 +42,7 @@ impl Sale {
         self.involve(&bid.lot, &bid.paddle, seq);
         if let Some(bidder) = self.bidders.get_mut(&bid.paddle).filter(|_| is_own) {
             bidder.token.get_or_insert_default();
+            bidder.has_bid = true;
         }
         self.play(&bid.lot, cause, journal);
         Ok(Accepted { seq, amount: Some(amount) })
@@ -54,6 +55,8 @@ impl Sale {
         if bid.paddle == FLOOR && bid.source != Source::Floor {
             return Err(SaleRefusal::ReservedPaddle.into());
         }
+        let token = bid.identity.as_ref().map(|shown| self.token_that_counts(&bid.paddle, shown));
+        let token = token.transpose()?;
         if bid.currency.as_ref().is_some_and(|currency| *currency != self.terms.currency) {
             return Err(SaleRefusal::OtherCurrency.into());
         }
@@ -68,7 +71,7 @@ impl Sale {
             return Err(Refusal::Full);
         }
         let known = self.bidders.get(&bid.paddle);
-        let limit = match &bid.identity {
+        let limit = match token {
             Some(Identity { limit, .. }) => {
                 known.and_then(|known| known.entered.bid_limit).or(*limit)
             }

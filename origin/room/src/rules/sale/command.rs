@@ -39,6 +39,14 @@ pub(crate) struct Identity {
     pub(crate) subject: Option<String>,
     pub(crate) name: Option<String>,
     pub(crate) limit: Option<u64>,
+    /// The token's `iat`. One without it is older than one with it.
+    pub(crate) issued: Option<u64>,
+}
+
+impl Identity {
+    pub(crate) fn says_the_same_as(&self, other: &Self) -> bool {
+        (&self.subject, &self.name, self.limit) == (&other.subject, &other.name, other.limit)
+    }
 }
 
 /// A bidder's name and limit.

@@ -81,8 +81,10 @@ impl<'a> Journal<'a> {
     }
 
     pub(super) fn bidder(&mut self, paddle: &str, identity: &Identity) -> u64 {
-        let Identity { subject, name, limit } = identity;
-        let private = json!({ "paddle": paddle, "subject": subject, "name": name, "limit": limit });
+        let Identity { subject, name, limit, issued } = identity;
+        let private = json!({
+            "paddle": paddle, "subject": subject, "name": name, "limit": limit, "issued": issued,
+        });
         self.write("register", json!({ "kind": "bidder" }), Some(private))
     }
 

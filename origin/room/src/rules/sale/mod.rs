@@ -19,12 +19,12 @@ mod timing;
 mod views;
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
 use self::bidders::Bidder;
-pub(crate) use self::bidders::BidderView;
+pub(crate) use self::bidders::{BidderView, Displaced};
 use self::bidding::Cause;
 pub(crate) use self::command::{Bid, Command, FLOOR, Identity, LotCommand, Particulars, Source};
 pub(crate) use self::journal::{Draft, Journal, private_maximum};
@@ -33,7 +33,7 @@ pub use self::refusal::SaleRefusal;
 pub(crate) use self::replay::Replay;
 pub(crate) use self::series::{NextSale, SaleSummary};
 pub(crate) use self::terms::{Band, Increments, PremiumBand, Terms};
-pub(crate) use self::views::{SaleLotView, SaleView, Standing};
+pub(crate) use self::views::{SaleLotView, SaleView, Standing, paddle_taken};
 use super::Refusal;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,6 +51,8 @@ pub(crate) struct Sale {
     current: Option<String>,
     /// By paddle.
     bidders: BTreeMap<String, Bidder>,
+    /// The last accounts to lose their paddles, newest first.
+    pub(crate) displaced: VecDeque<Displaced>,
     /// The sum of the bidders' lots.
     parties: usize,
     /// The entry that last changed the terms or the catalogue.
@@ -102,7 +104,7 @@ impl Sale {
             Command::ListAt(listing, position) => self.list_at(listing, *position, journal)?,
             Command::Register { paddle, identity } => {
                 self.check_new_bidder(paddle)?;
-                self.register(paddle, identity, journal)
+                self.register(paddle, &self.token_that_counts(paddle, identity)?.clone(), journal)
             }
             Command::Enter { paddle, particulars } => {
                 self.check_new_bidder(paddle)?;

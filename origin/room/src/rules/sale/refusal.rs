@@ -61,6 +61,10 @@ pub enum SaleRefusal {
     LotsOpen,
     #[error("lots are still waiting: sell or withdraw them, or drop them with \"force\": true")]
     LotsWaiting,
+    #[error(
+        "this paddle belongs to another bidder in this sale: ask the auction house for a new link"
+    )]
+    PaddleTaken,
 }
 
 impl SaleRefusal {
@@ -70,7 +74,7 @@ impl SaleRefusal {
             Self::AlreadyLeading => "already-leading",
             Self::OverLimit => "over-limit",
             Self::OtherCurrency | Self::LotEnded { .. } | Self::Estimates => "invalid",
-            Self::ReservedPaddle => "not-allowed",
+            Self::ReservedPaddle | Self::PaddleTaken => "not-allowed",
             Self::NoSale => "not-found",
             Self::UnseenBid => "unseen-bid",
             Self::LotClosed => "closed",

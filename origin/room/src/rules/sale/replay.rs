@@ -131,7 +131,9 @@ fn command_in(entry: &Value) -> Option<Command> {
         }
         "next" => {
             let title = read(&entry["title"])?;
-            return Some(Command::Next(NextSale { title, ends: None, drops_waiting: true }));
+            // Bidders that it keeps have entries of their own.
+            let next = NextSale { title, drops_waiting: true, ..NextSale::default() };
+            return Some(Command::Next(next));
         }
         "bid" => return bid_in(entry, read(&entry["source"])?),
         "max-bid" => return bid_in(entry, Source::Max),

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Journal, LotOutcome, Sale, SaleLot, SaleRefusal, Terms};
+use super::{Journal, LotOutcome, Particulars, Sale, SaleLot, SaleRefusal, Terms};
 use crate::rules::lot::State;
 
 const SUMMARY_TITLE_CHARS: usize = 100;
@@ -16,6 +16,8 @@ pub(crate) struct NextSale {
     pub(crate) ends: Option<u32>,
     /// Waiting lots and their maximums may go with it.
     pub(crate) drops_waiting: bool,
+    /// The names and limits that clerks have entered hold for the next sale too.
+    pub(crate) keeps_bidders: bool,
 }
 
 /// A sale that has ended.
@@ -65,7 +67,14 @@ impl Sale {
         }
         let terms = Terms { title: next.title.clone(), ..self.terms.clone() };
         let seq = journal.next_sale(&terms, self.number().saturating_add(1));
-        *self = Self { began_at: self.began_at, ..Self::following(self.number(), terms, seq) };
+        let following =
+            Self { began_at: self.began_at, ..Self::following(self.number(), terms, seq) };
+        let ended = std::mem::replace(self, following);
+        for (paddle, bidder) in ended.bidders.iter().filter(|_| next.keeps_bidders) {
+            if bidder.entered != Particulars::default() {
+                self.enter(paddle, &bidder.entered, journal);
+            }
+        }
         Ok(seq)
     }
 

@@ -174,6 +174,11 @@ impl SaleLotView {
     }
 }
 
+/// The message for a bidder whose paddle is another account's.
+pub(crate) fn paddle_taken() -> Value {
+    json!({ "kind": "paddle-taken" })
+}
+
 impl Standing {
     /// The members of its message.
     pub(crate) fn describe(&self) -> Value {

@@ -18,7 +18,7 @@ fn enter(paddle: &str, name: Option<&str>, bid_limit: Option<u64>) -> Command {
 }
 
 fn token(limit: u64) -> Identity {
-    Identity { subject: None, name: Some("Ann".into()), limit: Some(limit) }
+    Identity { subject: None, name: Some("Ann".into()), limit: Some(limit), issued: None }
 }
 
 fn bidders(room: &Saleroom, names: &[&str]) -> Value {
@@ -44,6 +44,42 @@ fn what_a_clerk_enters_overrules_the_token_until_it_is_cleared() {
     assert_eq!(members(&room.lot("1"), &["name", "over_limit"]), json!(["Ann", true]));
     assert_eq!(room.run(enter(FLOOR, None, Some(1))), Err("not-allowed"));
     assert!(!room.log.contains("Ann"));
+    assert_eq!(room.replayed(), Some(3));
+}
+
+fn maximum_by(subject: &str, issued: u64, limit: u64) -> Command {
+    let identity = Identity { subject: Some(subject.into()), issued: Some(issued), ..token(limit) };
+    Command::Bid(Bid { identity: Some(identity), ..bid("2", "12", Max, 300) })
+}
+
+#[test]
+fn an_older_token_does_not_bring_its_limit_back() {
+    let room = &mut three_lots();
+    let newer = Identity { subject: Some("ann".into()), issued: Some(2), ..token(200) };
+    room.run(Command::Register { paddle: "12".into(), identity: newer }).unwrap();
+    assert_eq!(room.run(maximum_by("ann", 1, 9_000)), Err("over-limit"));
+    room.run(maximum_by("ann", 3, 500)).unwrap();
+    room.run(maximum_by("ann", 1, 100)).unwrap();
+    let entries = room.entries().len();
+    room.run(maximum_by("ann", 4, 500)).unwrap();
+    assert_eq!(room.entries().len(), entries + 1, "a renewed token is no news");
+    assert_eq!(bidders(room, &["bid_limit"]), json!([[500]]));
+    assert_eq!(room.replayed(), Some(3));
+}
+
+#[test]
+fn a_paddle_goes_to_the_newest_token_until_its_holder_has_bid() {
+    let room = &mut three_lots();
+    let last_weeks = Identity { subject: Some("ann".into()), issued: Some(1), ..token(900) };
+    let return_of_ann = Command::Register { paddle: "12".into(), identity: last_weeks };
+    room.run(return_of_ann.clone()).unwrap();
+    room.bid("3", "12", Max, 100).unwrap();
+    room.run(maximum_by("nina", 2, 900)).unwrap();
+    for other in [return_of_ann, maximum_by("ann", 1, 900), maximum_by("olga", 3, 900)] {
+        assert_eq!(room.run(other), Err("not-allowed"));
+    }
+    assert_eq!(room.bid("1", "12", Online, 100), Err("not-allowed"));
+    assert_eq!(bidders(room, &["subject", "committed"]), json!([["nina", 400]]));
     assert_eq!(room.replayed(), Some(3));
 }
 

@@ -1,10 +1,15 @@
 //! One sale after another in a room.
 
 use super::*;
-use crate::rules::sale::NextSale;
+use crate::rules::sale::{NextSale, Particulars};
 
 fn next(ends: Option<u32>, drops_waiting: bool) -> Command {
-    Command::Next(NextSale { title: Some("Summer".into()), ends, drops_waiting })
+    Command::Next(NextSale {
+        title: Some("Summer".into()),
+        ends,
+        drops_waiting,
+        keeps_bidders: false,
+    })
 }
 
 #[test]
@@ -42,4 +47,21 @@ fn the_next_sale_has_its_own_lots_limits_currency_and_times() {
         room.run(Command::List { lots: vec![listing("1")], updates: false }).unwrap();
     }
     assert_eq!(room.replayed(), Some(4));
+}
+
+#[test]
+fn what_clerks_have_entered_is_kept_on_request_and_a_receipt_names_its_sale() {
+    let room = &mut Saleroom::new(terms(), vec![listing("1")]);
+    let particulars = Particulars { name: None, bid_limit: Some(0) };
+    room.run(Command::Enter { paddle: "12".into(), particulars }).unwrap();
+    for (keeps_bidders, refusal) in [(true, Some("over-limit")), (false, None)] {
+        let next = NextSale { drops_waiting: true, keeps_bidders, ..NextSale::default() };
+        room.run(Command::Next(next)).unwrap();
+        room.run(Command::List { lots: vec![listing("1")], updates: false }).unwrap();
+        assert_eq!(room.bid("1", "12", Source::Max, 100).err(), refusal);
+        room.replayed();
+    }
+    let receipts = vec![json!({ "hash": room.rooms.head(ROOM).hash.to_string() })];
+    let report = Audit { receipts, ..Audit::default() }.run(room.private_log().as_bytes()).unwrap();
+    assert!(report.receipts[0].content.as_ref().unwrap().ends_with(" in sale 3"));
 }
