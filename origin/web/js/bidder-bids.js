@@ -21,6 +21,8 @@ const REFUSALS = {
 export class Bids {
   /** @type {Receipts | null} */
   receipts = null;
+  /** Another account has this bidder's paddle in this sale. */
+  isPaddleTaken = false;
   /** @type {Map<string, Standing>} */
   #standings = new Map();
   /** Lots on which the clerk has taken back this bidder's last bid. */
@@ -49,13 +51,22 @@ export class Bids {
       onChange();
     });
     on(room, 'sale', ({ sale }) => {
-      if (sale !== this.#sale) this.#retracted.clear();
+      if (this.#sale && sale !== this.#sale) {
+        this.#retracted.clear();
+        this.isPaddleTaken = false;
+      }
       this.#sale = sale;
+    });
+    on(room, 'paddle-taken', () => {
+      this.isPaddleTaken = true;
+      this.#standings.clear();
+      onChange();
     });
     on(room, 'reset', () => this.#standings.clear());
     on(room, 'state', () => {
       clearTimeout(this.#expiry);
       if (room.state !== 'open') return;
+      this.isPaddleTaken = false;
       if (room.client.subject) this.receipts ??= new Receipts(stream, room.client.subject);
       this.#expireStandings();
     });
@@ -66,7 +77,7 @@ export class Bids {
   }
 
   get mayBid() {
-    return this.#room.client.rights.includes('bid');
+    return this.#room.client.rights.includes('bid') && !this.isPaddleTaken;
   }
 
   /** @param {Lot} lot */
@@ -86,6 +97,7 @@ export class Bids {
    * @returns {'won' | 'lost' | 'leading' | 'retracted' | 'outbid' | 'waiting' | null}
    */
   positionIn(lot) {
+    if (this.isPaddleTaken) return null;
     if (lot.leader !== null && lot.leader === this.#room.client.subject) {
       return lot.state === 'closed' ? 'won' : 'leading';
     }

@@ -33,6 +33,7 @@ function standingLines(lot, position) {
  */
 function obstacle(lot, room, bids) {
   if (room.state === 'failed') return 'Not connected';
+  if (bids.isPaddleTaken) return 'This paddle is another bidder’s: ask the house';
   if (!bids.mayBid) return 'Register with the house to bid';
   if (lot.state !== 'open') return lot.state === 'waiting' ? 'Not open yet' : 'Bidding has closed';
   return bids.positionIn(lot) === 'leading' && lot.reserve_met ? 'Yours is the highest bid' : '';
@@ -66,8 +67,8 @@ export function showLot(room, sale, bids) {
     const lot = sale.lot(chosen) ?? featured;
     heading.show(lot, terms);
     if (!lot || !terms) return;
-    if (lot.lot !== lastShown) showNote(find('#bid-note'), '');
-    lastShown = lot.lot;
+    if (`${lot.sale} ${lot.lot}` !== lastShown) showNote(find('#bid-note'), '');
+    lastShown = `${lot.sale} ${lot.lot}`;
 
     // Without a connection, the page cannot know who leads.
     const isCurrent = room.state === 'open';
@@ -97,6 +98,9 @@ export function showLot(room, sale, bids) {
     sale.repaint();
     find('#bid').focus();
   };
+  sale.whenReplaced(() => {
+    chosen = null;
+  });
   find('#follow').addEventListener('click', () => choose(null));
   return choose;
 }

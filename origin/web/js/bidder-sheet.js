@@ -103,6 +103,7 @@ export function startSheet(room, sale, bids, choose) {
   });
   onClickOf(dialog, 'close', () => dialog.close());
   sale.watch(paint);
+  sale.whenReplaced(() => dialog.close());
 
   return (/** @type {string} */ wanted) => {
     const [lot, { terms }] = [sale.lot(wanted), sale];

@@ -78,6 +78,9 @@ export class Actions {
       requireOpen(lot);
       if (source === 'phone' && !paddle) throw new Error('Type the telephone bidder’s paddle, then press T.');
       if (!this.#isKnown(seen)) throw new Error(`Not taken: ${JUST_CHANGED}`);
+      if (isSamePaddle(lot.leader, paddle) && lot.reserve_met) {
+        throw new Error(`Not taken: ${bidderText(lot.leader)} leads already.`);
+      }
       const bid = { id: randomId(), source, subject: paddle || undefined, amount: lot.minimum };
       const { seq } = await this.#api.change('POST', lotPath(lot.lot, 'bids'), bid);
       this.#own = { lot: lot.lot, bid: seq, source };

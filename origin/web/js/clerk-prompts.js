@@ -8,6 +8,14 @@ import { bidderText } from './lot-text.js';
 /** @import { SaleState } from './sale-state.js' */
 
 /**
+ * Rethrows an error. The server words a low amount in minor units, so that refusal gets this text.
+ * @param {string} text
+ */
+const ifTooLow = (text) => (/** @type {{members?: {reason?: string}}} */ error) => {
+  throw error.members?.reason === 'too-low' ? new Error(text) : error;
+};
+
+/**
  * @param {SaleState} sale
  * @param {Actions} actions
  * @returns {Record<'ask' | 'commission' | 'go', (seen: Seen) => void>}
@@ -29,7 +37,7 @@ export function startPrompts(sale, actions) {
     ask({ lot, terms }) {
       ask.open({ amount: fieldAmount(lot.minimum, terms) }, 'amount', async () => {
         const amount = requireAmount(ask.value('amount'), terms);
-        await actions.ask(lot, amount);
+        await actions.ask(lot, amount).catch(ifTooLow('The ask must be above the last bid.'));
         actions.report(`Asking ${formatAmount(amount, terms)}.`);
       });
     },
@@ -38,7 +46,12 @@ export function startPrompts(sale, actions) {
       commission.open({ lot: suggested?.lot ?? '', subject: '', amount: '' }, 'lot', async () => {
         const [name, subject] = [lotNamed(commission.value('lot')), commission.value('subject')];
         const amount = requireAmount(commission.value('amount'), terms);
-        await actions.commission(name, subject, amount);
+        const minimum = sale.lot(name)?.minimum ?? 0;
+        const tooLow =
+          amount < minimum
+            ? `Lot ${name} takes a maximum of ${formatAmount(minimum, terms)} or more.`
+            : 'That is too low: on an open lot it must be above the price and the bidder’s last maximum.';
+        await actions.commission(name, subject, amount).catch(ifTooLow(tooLow));
         actions.report(
           `${bidderText(subject)} bids up to ${formatAmount(roundDown(amount, terms), terms)} on lot ${name}.`,
         );

@@ -86,8 +86,9 @@ export function offerNextSale(api, sale, onBegun) {
       unnamed.length > 0 && `${counted(unnamed.length, 'sold lot')} will stay without a buyer’s paddle.`,
     ];
     setText('#next-sale-losses', losses.filter(Boolean).join(' '));
-    dialog.open({ title: '' }, 'title', async () => {
-      await api.change('POST', 'sale/next', { title: dialog.value('title') || undefined, ends, force: waiting > 0 });
+    dialog.open({ title: '', bidders: '' }, 'title', async () => {
+      const next = { title: dialog.value('title') || undefined, keep_bidders: dialog.value('bidders') === 'keep' };
+      await api.change('POST', 'sale/next', { ...next, ends, force: waiting > 0 });
       onBegun();
     });
   });

@@ -66,6 +66,10 @@ const selectTab = startTabs(() => {
   loadBidders();
 });
 offerNextSale(api, sale, () => selectTab('setup'));
+sale.whenReplaced(() => {
+  desk.paddle = '';
+  for (const dialog of document.querySelectorAll('dialog')) dialog.close();
+});
 let isFirstPaint = true;
 sale.watch(() => {
   if (isFirstPaint && !sale.terms?.lots) selectTab('setup');

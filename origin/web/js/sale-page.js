@@ -11,7 +11,7 @@ import { find, setText, showNote, showPill } from './ui.js';
 /** @import { LotSource } from './sale-state.js' */
 
 /** These pages show nothing that waits for the video. */
-const IMMEDIATE = ['sale', 'lot', 'bid', 'retraction', 'standing', 'book', 'synced'];
+const IMMEDIATE = ['sale', 'lot', 'bid', 'retraction', 'standing', 'book', 'paddle-taken', 'synced'];
 const VIDEO_DELAY_MAX_MS = 1000;
 const PAINT_MS = 50;
 const LOTS_PER_REQUEST = 500;

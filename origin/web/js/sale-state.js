@@ -24,6 +24,10 @@ export class SaleState {
   #isPaintDue = false;
   /** @type {(() => void)[]} */
   #views = [];
+  /** @type {(() => void)[]} */
+  #onOtherSale = [];
+  /** Tells the sale from any other. It outlasts a reset. */
+  #identity = '';
   #source;
 
   /**
@@ -90,6 +94,14 @@ export class SaleState {
     this.#views.push(view);
   }
 
+  /**
+   * Calls `listener` when another sale takes this one's place: its lots may have the same numbers.
+   * @param {() => void} listener
+   */
+  whenReplaced(listener) {
+    this.#onOtherSale.push(listener);
+  }
+
   repaint() {
     if (this.#isPaintDue) return;
     this.#isPaintDue = true;
@@ -135,6 +147,9 @@ export class SaleState {
     const isNewCatalogue = terms.catalogue !== this.terms?.catalogue;
     if (this.terms && terms.sale > this.terms.sale) this.#forgetSalesBefore(terms.sale);
     this.terms = terms;
+    const identity = `${terms.began_at} ${terms.first_seq}`;
+    if (this.#identity && identity !== this.#identity) for (const listener of this.#onOtherSale) listener();
+    this.#identity = identity;
     if (this.isSynced) this.#fetchCurrent();
     if (this.isSynced && isNewCatalogue) this.reload();
     this.repaint();

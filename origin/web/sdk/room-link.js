@@ -34,6 +34,11 @@ export class RoomLink {
   #socket = null;
   /** @type {string | null} */
   #cursor = null;
+  /**
+   * The one that the cursor is from.
+   * @type {string | null}
+   */
+  #cluster = null;
   /** Whether the state and the history have all arrived. */
   #isSynced = false;
   #receivedAt = 0;
@@ -145,7 +150,8 @@ export class RoomLink {
       ({ data }) => {
         const message = JSON.parse(data);
         if (message.kind === 'welcome') this.#socket = socket;
-        this.#receive(message);
+        if (message.kind === 'welcome' && !this.#mayResumeIn(message.cluster)) ended.abort();
+        else this.#receive(message);
       },
       { signal: ended.signal },
     );
@@ -163,6 +169,17 @@ export class RoomLink {
     this.#socket = null;
     this.#expectNothing();
     return { hasOpened, code };
+  }
+
+  /**
+   * A cluster that was restored from a backup lacks some of what has come, so all must come again.
+   * @param {string | undefined} cluster older nodes do not name theirs
+   */
+  #mayResumeIn(cluster) {
+    const isAnother = Boolean(cluster && this.#cluster && cluster !== this.#cluster);
+    this.#cluster = cluster ?? this.#cluster;
+    if (isAnother) this.#isSynced = false;
+    return !isAnother;
   }
 
   /** @param {RoomMessage} message */

@@ -6,7 +6,7 @@ import { RoomLink } from './room-link.js';
 /** @import { Receipt, RoomMessage, RoomOptions, RoomState } from './types.js' */
 
 /** Kinds that do not wait for the video: bidders need the current price. */
-const IMMEDIATE = ['lot', 'bid', 'sale', 'standing', 'retraction', 'book', 'slow-mode'];
+const IMMEDIATE = ['lot', 'bid', 'sale', 'standing', 'retraction', 'book', 'paddle-taken', 'slow-mode'];
 
 /**
  * Events, each with its `detail`: one per kind of message (`lot`, `bid`, `chat`, …), `message` for all of

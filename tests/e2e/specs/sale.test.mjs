@@ -12,6 +12,7 @@ import { BINARY, startCluster, startNode } from '../lib/node.mjs';
 import { LOTS, parseCsv, spreadsheetOf } from '../lib/sale-catalogue.mjs';
 import { Bidder, Clerk, SalePage, TIMEOUT_MS, euros } from '../lib/sale-pages.mjs';
 import { SIZES, checkScreen } from '../lib/screens.mjs';
+import { send } from '../lib/services.mjs';
 import { OUT, until } from '../lib/wait.mjs';
 
 const STREAM = 'house/winter';
@@ -492,9 +493,14 @@ async function fillDialog(values) {
 
 step('the next sale runs on the pages that are open, and the first keeps its results', async () => {
   const first = fs.readFileSync(await clerk.download('Download CSV'), 'utf8');
+  await ann.page.locator('#details').tap();
   await clerk.page.getByRole('button', { name: 'Begin the next sale' }).press('Enter');
+  await clerk.page.getByLabel('Names and limits').selectOption('keep');
+  await checkPage(clerk, 'clerk-next-sale');
+  await clerk.page.getByLabel('Title of the next sale').focus();
   await fillDialog({ 'Title of the next sale': 'Spring sale' });
   await allShow({ '#sale-title': 'Spring sale' });
+  await ann.page.locator('dialog[open]').waitFor({ state: 'detached' });
   await ben.shows({ '#won': '', '#receipts': '' });
   const buffer = Buffer.from('Lot,Title,Start\n1,Sextant,100\n');
   await clerk.page.locator('#file').setInputFiles({ name: 'spring.csv', mimeType: 'text/csv', buffer });
@@ -512,6 +518,7 @@ step('the next sale runs on the pages that are open, and the first keeps its res
   await clerk.next('1');
   await ann.bid(100);
   await clerk.reads(100);
+  await clerk.keys(`${ANN}t`, /leads already/);
   await clerk.keys('46t', /past the bidder’s limit/);
   await clerk.hammer(100);
   await expectSold('1', ANN, 'online', 100);
@@ -527,4 +534,32 @@ step('a bidder whose token is refused is told so, and no page has had an error',
   await ben.page.evaluate(() => Object.assign(window.headwater.room, { token: 'no longer valid' }));
   await ben.shows({ '#standing': 'Not connected', '#bid': 'Not connected' });
   for (const { page } of [clerk, ann, board]) assert.deepEqual(page.failures, []);
+});
+
+test('an open page shows a restored sale, and says when its paddle has gone to another account', async (t) => {
+  const node = await startNode('sale-restored', { env: { HEADWATER_AUTH__KEYS: `[{secret="${SECRET}"}]` } });
+  t.after(() => node.kill());
+  const base = `/api/v1/rooms/${STREAM}/-`;
+  const api = async (method, resource, body) => assert.ok((await send(node, method, `${base}/${resource}`, body)).ok);
+  await api('PUT', 'sale', { currency: 'EUR' });
+  await api('POST', 'lots', [{ lot: '1', title: 'Clock', start: 10_000 }]);
+  await api('POST', 'lots/1/open');
+  const backup = path.join(OUT, 'sale.backup');
+  run('cluster', 'backup', backup, '--api', node.url);
+  const bidder = await visitAsBidder('restored', node, ANN);
+  t.after(() => bidder.page.context().close());
+  await bidder.bid(100);
+  await bidder.shows({ '#standing': 'You are leading' });
+
+  await node.program.kill();
+  fs.rmSync(node.data, { recursive: true });
+  run('cluster', 'restore', backup, '--data', node.data);
+  await node.restart();
+  await bidder.shows({ '#standing': 'Starting price', '#bid': 'Bid €100' });
+
+  const other = sign('--play', STREAM, '--room', 'bid', '--subject', 'customer-nina', '--paddle', ANN);
+  const bid = { kind: 'bid', id: '1', lot: '1', amount: 10_000 };
+  await until('the page has registered again', async () => (await node.api(`${base}/bidders`)).bidders.length === 1);
+  await send(node, 'POST', `/rooms/${STREAM}?token=${other}`, bid);
+  await bidder.shows({ '#standing': 'Current bid', '#bid': /another bidder’s/ });
 });
