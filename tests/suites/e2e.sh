@@ -5,7 +5,7 @@
 E2E_UNTIMED=(api asleep operations pages record recorded remotes resume rooms sale sale-api screens sources)
 # The same holds for these, whose two lists also run side by side.
 E2E_FIRST=(dash)
-E2E_SECOND=(publisher events badlink access clockcode servers session ticker)
+E2E_SECOND=(publisher events badlink access clockcode lateness servers session ticker)
 SPEC_TIMEOUT_MS=900000
 
 describe e2e '[FILE…] --release' '30 min' \

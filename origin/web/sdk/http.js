@@ -17,8 +17,9 @@ import { nextEvent, pause } from './waiting.js';
 /** Browsers need this much media ahead to start, and stall with less than the second. */
 const START_SECONDS = 0.2;
 const STARVED_SECONDS = 0.15;
-/** Without a part for this long, the publisher counts as away. */
+/** Without media for this long, and for the round trips that a start takes, the publisher counts as away. */
 const NO_PARTS_MS = 2500;
+const SILENT_ROUND_TRIPS = 3;
 /** After this long, a start that is still loading has measured its link, and not TCP's slow start. */
 const SLOW_START_MS = 700;
 /** How long a rendition that failed to start is avoided. */
@@ -135,10 +136,12 @@ export class HttpEngine {
     await Promise.all([opened, Promise.race([status.ready, pause(STATUS_WAIT_MS)])]);
     signal.throwIfAborted();
     source.duration = Infinity;
+    this.#mediaAt = performance.now();
     this.#tracks = loaded.map(
       (one, at) =>
         new Track(
-          one,
+          // The first playlist may have waited for a relay or a transcoder to start.
+          { ...one, roundTripMs: Math.min(one.roundTripMs, status.roundTripMs) },
           new TrackBuffer(source, one.rendition),
           {
             downloads: this.#downloads,
@@ -338,7 +341,7 @@ export class HttpEngine {
       throughput: this.#adaptation.throughput,
       rate: video.playbackRate,
     };
-    const isSilent = at - this.#mediaAt > NO_PARTS_MS;
+    const isSilent = at - this.#mediaAt > NO_PARTS_MS + SILENT_ROUND_TRIPS * this.#tracks[0].roundTripMs;
     // WebKit may claim to have more when it has run dry.
     const isFlowing = video.readyState >= video.HAVE_FUTURE_DATA && !(isSilent && this.#isStarved());
     if (isFlowing && this.#isPlaced) return { stats, state: 'playing' };

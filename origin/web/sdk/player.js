@@ -4,6 +4,7 @@ import { cmcdState, formatCmcd } from './cmcd.js';
 import { PlayerError, explain } from './errors.js';
 import { Hold } from './hold.js';
 import { Interstitials } from './interstitials.js';
+import { Lateness } from './lateness.js';
 import { DENIED, hasStatus } from './request.js';
 import { Route } from './route.js';
 import { Servers, baseOf } from './servers.js';
@@ -18,11 +19,6 @@ const MEASURE_MS = 500;
 const REPORT_MS = 60_000;
 /** Devices with a larger error of their clock get a notice. */
 const WRONG_CLOCK_MS = 300_000;
-/** A connection is slow if the latency exceeds its target by this much, or if playback stalls this often. */
-const SLOW_LATENCY_MS = 3000;
-const SLOW_FOR_MS = 5000;
-const SLOW_STALLS = 4;
-const SLOW_STALLS_WITHIN_MS = 30_000;
 /** The node may end a preview this much earlier than the player expects: it counts in whole seconds. */
 const PREVIEW_MARGIN_MS = 1500;
 const PAYMENT_POLL_MS = 2000;
@@ -81,13 +77,11 @@ export class Player extends EventTarget {
   #getsFrameCallbacks = false;
   /** @type {number[]} */
   #latencies = [];
-  /** @type {number[]} */
-  #stalledAt = [];
+  #lateness = new Lateness();
   /** Since when the video has stood, and for how long before. */
   #rebuffering = { since: /** @type {number | null} */ (null), milliseconds: 0 };
   /** Whether the node is still to be told the start-up time. A wait for the stream is no part of one. */
   #owesStartup = false;
-  #onTimeAt = 0;
   /** The codes of the notices given in this run. */
   #noticed = new Set();
   #session = '';
@@ -176,7 +170,7 @@ export class Player extends EventTarget {
     this.#counts = { startupMs: null, stalls: 0, reconnects: 0 };
     this.#rebuffering = { since: null, milliseconds: 0 };
     this.#owesStartup = true;
-    this.#startedAt = this.#reportedAt = this.#onTimeAt = performance.now();
+    this.#startedAt = this.#reportedAt = performance.now();
     this.#session = randomId();
     this.#setState('connecting');
     this.#playUntil(run.signal).catch((cause) => {
@@ -229,6 +223,7 @@ export class Player extends EventTarget {
     this.#mediaStats = {};
     this.#latencies = [];
     this.latency = null;
+    this.#lateness.restart();
   }
 
   /** @param {AbortSignal} signal */
@@ -388,7 +383,7 @@ export class Player extends EventTarget {
         if (this.state !== 'playing' || video.seeking || video.srcObject) return;
         this.#counts.stalls += 1;
         this.#rebuffering.since ??= performance.now();
-        this.#stalledAt = [...this.#stalledAt.slice(1 - SLOW_STALLS), performance.now()];
+        this.#lateness.noteStall(performance.now());
       },
       { signal },
     );
@@ -472,12 +467,12 @@ export class Player extends EventTarget {
    */
   #giveNotices(now, latency) {
     const { offsetMs, targetMs } = this.#status;
-    const isLate =
-      offsetMs !== null && this.#engine?.name !== 'native' && (latency ?? 0) > (targetMs ?? 0) + SLOW_LATENCY_MS;
-    if (!isLate && (latency !== null || this.state !== 'playing')) this.#onTimeAt = now;
-    const stallsOften = now - (this.#stalledAt.at(-SLOW_STALLS) ?? -Infinity) < SLOW_STALLS_WITHIN_MS;
-    if ((isLate && now - this.#onTimeAt > SLOW_FOR_MS) || stallsOften || this.#mediaStats.keyframesOnly)
-      this.#notify('slow-connection');
+    const { state, mediaTime } = this;
+    // A video that buffers shows no new frame to measure, but the one on screen grows older.
+    const ageMs = latency ?? (state === 'buffering' && mediaTime ? this.time - mediaTime : null);
+    const isKnown = ageMs !== null && offsetMs !== null && this.#engine?.name !== 'native';
+    this.#lateness.noteFrame(now, state, isKnown ? ageMs - (targetMs ?? 0) : null);
+    if (this.#lateness.isSlow(now) || this.#mediaStats.keyframesOnly) this.#notify('slow-connection');
     if (this.state === 'playing' && Math.abs(this.#status.deviceErrorMs) > WRONG_CLOCK_MS) this.#notify('wrong-clock');
   }
 

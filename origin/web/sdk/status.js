@@ -23,6 +23,8 @@ export class StreamStatus {
   offsetMs = null;
   /** How far this device's clock is behind the owner's. */
   deviceErrorMs = 0;
+  /** How long the last answer took. */
+  roundTripMs = Infinity;
   hasVideo = false;
   hasAds = false;
   wantsStandby = false;
@@ -104,6 +106,7 @@ export class StreamStatus {
       try {
         const query = { token: this.#options.token, nodes, CMCD: report() };
         const status = /** @type {PageStatus} */ (await json(withQuery(`${url}/play/${stream}/-/status`, query)));
+        this.roundTripMs = performance.now() - sentAt;
         this.#sample(Date.parse(status.time), sentAt, performance.now());
         this.#nodeTargetMs = status.target_latency_ms ?? null;
         [this.hasVideo, this.hasAds, this.slate] = [status.has_video, status.has_ads, status.slate ?? null];

@@ -1,7 +1,7 @@
 // Loads one track by HTTP: parts by number, with a playlist only at the start and once per segment.
 //
 // The number after a segment's last part answers with the next segment's first, unless the stream was interrupted there.
-// Then it is 404, and the playlist says where to go on.
+// Then it is 404, and the playlist says where to go on. A link that is too long for parts gets whole segments.
 import { StreamChanged } from './buffer.js';
 import { PlayerError } from './errors.js';
 import { canStartAt, isBefore, segmentAt } from './playlist.js';
@@ -83,6 +83,11 @@ export class Track {
     return Math.min(...this.#roundTrips);
   }
 
+  /** Whether parts are made faster than they can be requested. */
+  get #needsWholeSegments() {
+    return this.roundTripMs > IN_FLIGHT_MAX * this.#playlist.partMs;
+  }
+
   /** Loads until the stream ends, fails or changes, and throws which. */
   async run() {
     for (let failures = 0; ;) {
@@ -90,6 +95,7 @@ export class Track {
         if (this.#switch?.isUrgent) await this.#recover(0, false);
         if (this.#position.part === 0 || this.#isFarBehind(this.#listed())) await this.#enterSegment();
         if (this.#switch?.isUrgent) continue;
+        if (this.#position.part === 0 && this.#needsWholeSegments) await this.#awaitSegmentEnd();
         await this.#loadNext();
         failures = 0;
       } catch (error) {
@@ -178,12 +184,16 @@ export class Track {
           [this.hasBacklog, this.#backlogEnd] = [false, next ?? this.#position];
           this.#owner.onJump(this.#playlist);
         }
-        this.#requestAhead();
+        if (segment.isComplete || !this.#needsWholeSegments) this.#requestAhead();
         await this.#buffer.configure(this.rendition, await this.#init(this.rendition, segment.init), this.#signal);
         return;
       }
       await this.#reload(next);
     }
+  }
+
+  async #awaitSegmentEnd() {
+    if (!this.#listed()?.isComplete) await this.#reload({ seq: this.#position.seq + 1, part: 0 });
   }
 
   /** Where a new viewer would start. */

@@ -1,4 +1,5 @@
-// A viewer by HTTP falls behind the parts that the playlist lists, and returns to the live edge.
+// A viewer by HTTP falls behind the parts that the playlist lists, or is too far away for parts, and returns to the
+// live edge.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -9,6 +10,8 @@ import { viewerLink } from '../lib/longlink.mjs';
 import { until } from '../lib/wait.mjs';
 
 const HALT_MS = 9000;
+/** Part by part, a player on a satellite link would have skipped ahead by then. */
+const UNBROKEN_SECONDS = 12;
 // No segment expires, which would move the player on too.
 const fixture = useFixture('behind', { env: { HEADWATER_HLS__SEGMENTS: '60' } });
 
@@ -35,5 +38,40 @@ test('a page that stood still skips ahead, on a link whose round trip is longer 
   await waitForFrames(page, 'hls');
   await waitForAudio(page, 'hls');
   await assertNoReconnect(page, 'hls', connected);
+  assert.deepEqual(page.failures, []);
+});
+
+test('on a link too long for parts it loads whole segments, and parts again once the link is short', async (t) => {
+  fixture.keep(publishRtmp('satellite-encoder', fixture.node, 'satellite'));
+  await fixture.node.live('satellite');
+  const settings = { delayMs: 350 };
+  const link = await viewerLink(fixture.node, settings);
+  t.after(() => link.stop());
+  const page = await open(fixture.browser, 'satellite', `${link.url}/play/satellite?protocol=http`);
+  t.after(() => page.context().close());
+  const media = [];
+  page.on('request', (request) => media.push(...(/[\d.]+\.m4s/.exec(request.url()) ?? [])));
+  const isPart = (name) => name.split('.').length === 3;
+  await page.evaluate(() => {
+    window.states = [];
+    window.playerOf('hls').player.addEventListener('state', ({ detail }) => window.states.push(detail.state));
+  });
+  const buffered = () =>
+    page.evaluate(() => {
+      const { buffered: ranges } = window.playerOf('hls').video;
+      return { ranges: ranges.length, seconds: ranges.length > 0 ? ranges.end(0) - ranges.start(0) : 0 };
+    });
+
+  await until('the video is loaded without a hole', async () => (await buffered()).seconds >= UNBROKEN_SECONDS, 40_000);
+  assert.deepEqual(media.filter(isPart), []);
+  await waitForFrames(page, 'hls');
+
+  settings.delayMs = 0;
+  await until('it loads parts', () => media.filter(isPart).length > 20);
+  await waitForFrames(page, 'hls');
+  await waitForAudio(page, 'hls');
+  assert.equal((await buffered()).ranges, 1);
+  assert.ok(!(await page.evaluate(() => window.states)).includes('away'), 'the publisher is not blamed');
+  assert.equal((await read(page, 'hls')).reconnects, 0);
   assert.deepEqual(page.failures, []);
 });
