@@ -7,6 +7,8 @@ export const OUT = path.resolve(import.meta.dirname, '../../out');
 fs.mkdirSync(OUT, { recursive: true });
 
 const POLL_MS = 50;
+/** A wait that takes this share of its limit is printed: a slower machine may fail it. */
+const CLOSE_CALL = 0.6;
 
 /** Polls until `probe` returns something truthy, and returns that. On timeout, fails with the last result. */
 export async function until(what, probe, timeoutMs = 20_000) {
@@ -15,6 +17,8 @@ export async function until(what, probe, timeoutMs = 20_000) {
   while (Date.now() < deadline) {
     try {
       last = await probe();
+      const takenMs = timeoutMs - (deadline - Date.now());
+      if (last && takenMs > CLOSE_CALL * timeoutMs) console.log(`close call, ${takenMs} of ${timeoutMs} ms: ${what}`);
       if (last) return last;
     } catch (error) {
       last = error;
