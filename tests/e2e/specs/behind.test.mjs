@@ -75,3 +75,27 @@ test('on a link too long for parts it loads whole segments, and parts again once
   assert.equal((await read(page, 'hls')).reconnects, 0);
   assert.deepEqual(page.failures, []);
 });
+
+test("the wait for a segment's end survives a failed request and a lost publisher", async (t) => {
+  const encoder = fixture.keep(publishRtmp('lost-encoder', fixture.node, 'lost'));
+  await fixture.node.live('lost');
+  const link = await viewerLink(fixture.node, { delayMs: 350 });
+  t.after(() => link.stop());
+  const page = await open(fixture.browser, 'lost', `${link.url}/play/lost?protocol=http`);
+  t.after(() => page.context().close());
+  await waitForFrames(page, 'hls');
+
+  const faults = [(route) => route.abort(), (route) => route.fulfill({ status: 503 })];
+  await page.route(/_HLS_part=0$/, (route) => (faults.shift() ?? (() => route.continue()))(route));
+  await until('both faults have struck', () => faults.length === 0);
+  // More than the player had buffered.
+  await waitForFrames(page, 'hls', { frames: 150 });
+  assert.equal((await read(page, 'hls')).reconnects, 0);
+
+  await encoder.kill();
+  await until('it tells of the interruption', async () => ['away', 'ended'].includes((await read(page, 'hls')).phase));
+  fixture.keep(publishRtmp('returned-encoder', fixture.node, 'lost'));
+  await waitForFrames(page, 'hls', { frames: 60 });
+  await waitForAudio(page, 'hls');
+  assert.deepEqual(page.failures, []);
+});
