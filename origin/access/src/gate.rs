@@ -37,7 +37,7 @@ pub(crate) const RECORDINGS: &str = " recordings";
 pub struct Access {
     pub(crate) machine: Machine,
     pub(crate) policy: Arc<ArcSwap<Policy>>,
-    pass_key: Arc<ArcSwapOption<PassKey>>,
+    pub(crate) pass_key: Arc<ArcSwapOption<PassKey>>,
     identifier: Arc<Identifier>,
     pub(crate) tickets: Arc<Tickets>,
     is_encrypted_only: Arc<OnceLock<StreamFilter>>,
@@ -263,7 +263,10 @@ impl Access {
 
     pub(crate) async fn decide(&self, policy: &Policy, request: &AccessRequest) -> Verdict {
         let Some(anonymous) = self.without_credentials(policy, request)? else {
-            let grant = self.identifier.identify(policy, request).await?;
+            let grant = match self.check_operator_token(request) {
+                Some(verdict) => verdict?,
+                None => self.identifier.identify(policy, request).await?,
+            };
             return self.within_limits(policy, request, grant);
         };
         if request.protocol == Protocol::Room
@@ -593,7 +596,7 @@ impl Access {
         })
     }
 
-    fn clients(&self) -> &Clients {
+    pub(crate) fn clients(&self) -> &Clients {
         &self.identifier.clients
     }
 

@@ -2,6 +2,7 @@
 
 mod fairness;
 mod recordings;
+mod renewal;
 mod rights;
 mod services;
 mod unreadable;

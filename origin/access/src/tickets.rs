@@ -50,9 +50,17 @@ struct Entry {
     _counted: Option<Counted>,
     /// A hash of the credentials, if the client will repeat them.
     credentials: Option<[u8; 32]>,
-    lease: Option<Lease>,
+    term: Mutex<Term>,
     ended: CancellationToken,
     cause: OnceLock<Refusal>,
+}
+
+/// What a fresh token replaces.
+#[derive(Clone, Copy)]
+struct Term {
+    expires: Option<u64>,
+    token: Option<TokenId>,
+    lease: Option<Lease>,
 }
 
 /// What a session holds of its client's limits.
@@ -75,7 +83,7 @@ impl Ticket {
         self.id
     }
 
-    /// What the session may do.
+    /// What the session was granted at its start.
     #[must_use]
     pub fn grant(&self) -> &Grant {
         &self.entry.grant
@@ -98,10 +106,7 @@ impl Drop for Ticket {
     fn drop(&mut self) {
         let tickets = &self.tickets;
         tickets.open.remove(&self.id);
-        if let Some(lease) = self.entry.lease {
-            tickets.released.lock().push(lease);
-            tickets.has_released.notify_one();
-        }
+        tickets.release(self.entry.term.lock().lease);
     }
 }
 
@@ -185,16 +190,56 @@ impl Tickets {
         counted: Option<Counted>,
     ) -> Ticket {
         let credentials = &request.credentials;
+        let term = Mutex::new(Term { expires: grant.expires, token: grant.token, lease });
         let entry = Arc::new(Entry {
             grant,
             _counted: counted,
             credentials: credentials.in_header.then(|| hash(&credentials.fields())),
-            lease,
+            term,
             ended: CancellationToken::new(),
             cause: OnceLock::new(),
         });
         self.open.insert(id, Arc::clone(&entry));
         Ticket { id, entry, tickets: Arc::clone(self) }
+    }
+
+    /// Lets the request's session go on under `grant`, if that `fits` and is of the same subject.
+    pub(crate) async fn prolong(
+        &self,
+        request: &AccessRequest,
+        grant: &Grant,
+        fits: bool,
+    ) -> Result<(), Refusal> {
+        let entry = request.session.and_then(|id| Some(Arc::clone(&*self.open.get(&id)?)));
+        let entry = entry.filter(|entry| entry.cause.get().is_none());
+        let entry = entry.ok_or_else(|| Reason::NoRight.because("the session has ended"))?;
+        if !fits || entry.grant.subject != grant.subject {
+            let why = "this token is for another subject (sub) or paddle: open a new session";
+            return Err(Reason::NoRight.because(why));
+        }
+        let held = entry.term.lock().lease;
+        let lease = match (grant.max_sessions, held) {
+            (None, _) => None,
+            (Some((holder, max)), Some(held)) if held.holder == holder => {
+                Some(Lease { max, ..held })
+            }
+            (Some(_), _) => {
+                let lease = Self::new_lease(grant, request.address, false)?;
+                self.acquire(lease).await?;
+                Some(lease)
+            }
+        };
+        let term = Term { expires: grant.expires, token: grant.token, lease };
+        let before = std::mem::replace(&mut *entry.term.lock(), term).lease;
+        self.release(before.filter(|old| lease.is_none_or(|new| new.session != old.session)));
+        Ok(())
+    }
+
+    fn release(&self, lease: Option<Lease>) {
+        if let Some(lease) = lease {
+            self.released.lock().push(lease);
+            self.has_released.notify_one();
+        }
     }
 
     /// Whether the request comes from the client that opened its session. Clients do not repeat
@@ -319,9 +364,15 @@ impl Tickets {
     pub(crate) async fn end_lapsed(&self) {
         loop {
             headwater_media::tick::next(EXPIRY_INTERVAL).await;
-            let now = unix_now();
-            self.end_if(|entry| self.check(entry.grant.expires, entry.grant.token, now).err());
+            self.end_lapsed_at(unix_now());
         }
+    }
+
+    pub(crate) fn end_lapsed_at(&self, now: u64) {
+        self.end_if(|entry| {
+            let Term { expires, token, .. } = *entry.term.lock();
+            self.check(expires, token, now).err()
+        });
     }
 
     fn end_if(&self, cause: impl Fn(&Entry) -> Option<Refusal>) {
@@ -361,7 +412,8 @@ impl Tickets {
     /// Renews the leases of open sessions, and of the players seen `since`.
     async fn renew(&self, since: Instant) {
         self.leases.lock().sweep(Instant::now());
-        let mut leases: Vec<_> = self.open.iter().filter_map(|entry| entry.lease).collect();
+        let mut leases: Vec<_> =
+            self.open.iter().filter_map(|entry| entry.term.lock().lease).collect();
         let active = self.players.entries.iter().filter(|row| row.value.seen >= since);
         leases.extend(active.map(|row| row.value.lease));
         for renew in leases.chunks(LEASES_PER_CALL) {
@@ -373,7 +425,7 @@ impl Tickets {
                 self.note_renewal(*lease, !refused.contains(&lease.session));
             }
             self.end_if(|entry| {
-                let lost = entry.lease.filter(|lease| refused.contains(&lease.session));
+                let lost = entry.term.lock().lease.filter(|lease| refused.contains(&lease.session));
                 lost.map(|lease| too_many_sessions(lease.max))
             });
         }

@@ -135,6 +135,24 @@ impl Incoming {
     }
 }
 
+/// A `token` message, which the connection handles and not the room.
+pub(crate) struct Renewal {
+    pub(crate) id: Option<Value>,
+    pub(crate) token: Result<String, Refused>,
+}
+
+impl Renewal {
+    /// `None` for any other message.
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        // Spares bids a second parse.
+        let message: Value = text.contains(r#""token""#).then(|| text.parse().ok())??;
+        let token = message["token"].as_str().filter(|token| !token.is_empty());
+        let token = token.ok_or_else(|| Refused::invalid("`token` must be the fresh token"));
+        let id = name(&message, "id").ok().and(message.get("id").cloned());
+        (message["kind"] == "token").then(|| Self { id, token: token.map(str::to_owned) })
+    }
+}
+
 fn request(message: &Value) -> Result<Request, Refused> {
     Ok(match message["kind"].as_str() {
         Some(kind @ ("bid" | "max-bid")) => Request::Bid(Offer {
@@ -169,6 +187,9 @@ fn request(message: &Value) -> Result<Request, Refused> {
         }
         Some("reaction") => Request::Reaction(printable(name(message, "name")?, "name")?),
         Some("ping") => Request::Ping,
+        Some("token") => {
+            return Err(Refused::invalid("a fresh token renews a WebSocket, so send it there"));
+        }
         _ => {
             return Err(Refused::invalid(
                 "`kind` must be bid, max-bid, vote, chat, question, upvote, reaction or ping",

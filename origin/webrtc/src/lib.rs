@@ -10,6 +10,7 @@ mod layer_requests;
 mod layer_switch;
 mod layers;
 mod metric_help;
+mod renewal;
 mod reply;
 mod sessions;
 mod signalling;

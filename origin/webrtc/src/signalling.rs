@@ -26,7 +26,7 @@ use http::request::Parts;
 use http::{HeaderMap, Method, StatusCode, Uri};
 
 use crate::{
-    IceServer, WebRtcService, events, layer_requests, reply, standby, tls_port, whep, whip,
+    IceServer, WebRtcService, events, layer_requests, renewal, reply, standby, tls_port, whep, whip,
 };
 use headwater_http::params::PathParam;
 use headwater_http::{Local, Peer};
@@ -179,6 +179,9 @@ impl Request {
                 _ => Err(reply::wrong_method(ENDPOINT_METHODS)),
             };
         };
+        if let Some((session, renewal::PATH)) = session.split_once('/') {
+            return renewal::answer(self, &stream, session, body).await;
+        }
         if let (Protocol::Whep, Some((session, rest))) = (self.protocol, session.split_once('/')) {
             return match rest {
                 layer_requests::PATH => layer_requests::answer(self, &stream, session, body).await,

@@ -56,6 +56,7 @@ async function streams(api: Api, { stream, until }: Scene) {
   assert.equal(ok(await api.DELETE('/api/v1/streams/{stream}/-/record', { params })).state, 'finished');
   const jpeg = ok(await api.GET('/api/v1/streams/{stream}/-/thumbnail.jpg', { params, parseAs: 'arrayBuffer' }));
   assert.equal(new DataView(jpeg).getUint16(0), 0xffd8);
+  assert.ok(ok(await api.POST('/api/v1/streams/{stream}/-/operator-token', { params })).token);
   assert.equal(ok(await api.POST('/api/v1/streams/{stream}/-/switch', { params })).role, 'backup');
   const missing = await api.GET('/api/v1/streams/{stream}', { params: { path: { stream: 'no/such' } } });
   assert.equal(missing.error?.type, 'stream-not-found');

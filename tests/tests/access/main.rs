@@ -15,6 +15,7 @@ mod https;
 mod pebble;
 mod players;
 mod recordings;
+mod renewal;
 mod services;
 mod support;
 mod tls;

@@ -82,7 +82,7 @@ impl Hub {
             holders.push(Holder::Network(client_network(address)));
         }
         let mut listener = self.listen_within(&client.room, after, holders)?;
-        listener.confidant = Confidant::of(visitor);
+        listener.serve(visitor);
         Ok(listener)
     }
 
@@ -137,6 +137,11 @@ impl Hub {
 }
 
 impl Listener {
+    /// From now on it gets the sealed messages for `visitor`, whose standings come first.
+    pub(crate) fn serve(&mut self, visitor: &Visitor) {
+        self.confidant = Confidant::of(visitor);
+    }
+
     /// What it has received so far.
     #[must_use]
     pub fn cursor(&self) -> Cursor {

@@ -4,16 +4,18 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::caller::Caller;
 use crate::cursor::Cursor;
-use crate::hub::{Hub, Listener, Visitor};
+use crate::hub::{Listener, Visitor};
+use crate::message::{Renewal, merge};
+use crate::service::RoomService;
 use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade, close_code};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
 use futures_util::stream::{self, FuturesOrdered};
 use futures_util::{SinkExt as _, StreamExt as _};
 use headwater_access::{CLERK, RoomRights, Ticket};
-use serde_json::json;
-use tokio_util::sync::CancellationToken;
+use serde_json::{Value, json};
 
 /// Up to here a message that is too long gets an answer. Beyond it the socket is closed.
 const FRAME_BYTES_MAX: usize = 128 << 10;
@@ -28,32 +30,53 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 const PING_INTERVAL: Duration = Duration::from_secs(25);
 
 pub(super) struct Listening {
-    pub(super) hub: Arc<Hub>,
+    pub(super) rooms: Arc<RoomService>,
     pub(super) listener: Listener,
-    pub(super) visitor: Visitor,
-    pub(super) takes_guests: bool,
-    pub(super) cluster: String,
+    pub(super) caller: Arc<Caller>,
+    pub(super) visitor: Arc<Visitor>,
     pub(super) ticket: Ticket,
-    pub(super) closing: CancellationToken,
+}
+
+/// The answer to a message, and who the client is from then on if that was a fresh token.
+type Answer = (Value, Option<Box<Visitor>>);
+
+/// The names of a client's rights.
+fn rights_of(Visitor { client, is_clerk, .. }: &Visitor) -> Vec<&'static str> {
+    let RoomRights { chat, bid, moderate } = client.rights;
+    let held = [true, chat, bid && client.subject.is_some(), moderate, *is_clerk];
+    let names = RoomRights::NAMES.into_iter().chain([CLERK]);
+    names.zip(held).filter_map(|(name, held)| held.then_some(name)).collect()
 }
 
 impl Listening {
     fn welcome(&self) -> (Cursor, String) {
-        let Visitor { client, is_clerk, .. } = &self.visitor;
-        let RoomRights { chat, bid, moderate } = client.rights;
-        let held = [true, chat, bid && client.subject.is_some(), moderate, *is_clerk];
-        let rights: Vec<_> = RoomRights::NAMES
-            .into_iter()
-            .chain([CLERK])
-            .zip(held)
-            .filter_map(|(name, held)| held.then_some(name))
-            .collect();
-        let cursor = self.listener.cursor();
+        let (rooms, cursor) = (&self.rooms, self.listener.cursor());
         let welcome = json!({
-            "kind": "welcome", "cursor": cursor.to_string(), "time": self.hub.now(), "subject": client.subject,
-            "rights": rights, "guests": self.takes_guests, "cluster": self.cluster,
+            "kind": "welcome", "cursor": cursor.to_string(), "time": rooms.hub.now(),
+            "subject": self.visitor.client.subject, "rights": rights_of(&self.visitor),
+            "guests": self.caller.may_be_guest(rooms), "cluster": rooms.cluster_tag(),
         });
         (cursor, welcome.to_string())
+    }
+
+    fn answer(&self, text: String) -> impl Future<Output = Answer> + use<> {
+        let (rooms, cursor) = (Arc::clone(&self.rooms), self.listener.cursor());
+        let (caller, visitor) = (Arc::clone(&self.caller), Arc::clone(&self.visitor));
+        async move {
+            let Some(Renewal { id, token }) = Renewal::parse(&text) else {
+                return (rooms.hub.handle_as(&visitor, &text, Some(cursor)).await, None);
+            };
+            let renewed = Box::pin(async { caller.renew(&rooms, &visitor, &token?).await }).await;
+            let mut answer = match &renewed {
+                Ok(fresh) => {
+                    json!({ "kind": "receipt", "accepted": true, "rights": rights_of(fresh) })
+                }
+                Err(refused) => refused.describe(),
+            };
+            merge(&mut answer, json!({ "cursor": cursor.to_string(), "time": rooms.hub.now() }));
+            merge(&mut answer, id.map_or(Value::Null, |id| json!({ "id": id })));
+            (answer, renewed.ok().map(Box::new))
+        }
     }
 
     /// The next messages, or else the close code and why the session ends.
@@ -62,7 +85,7 @@ impl Listening {
         tokio::select! {
             biased;
             () = ended.cancelled() => Err((close_code::POLICY, "the token has expired or was revoked")),
-            () = self.closing.cancelled() => Err((close_code::RESTART, "the node is shutting down")),
+            () = self.rooms.context.closing.cancelled() => Err((close_code::RESTART, "the node is shutting down")),
             messages = self.listener.next() => Ok(messages),
         }
     }
@@ -103,8 +126,6 @@ impl Listening {
 
     /// Returns why the node closes the socket, unless the client is gone.
     async fn serve(mut self, socket: &mut WebSocket) -> Option<(u16, &'static str)> {
-        let (hub, visitor) = (Arc::clone(&self.hub), self.visitor.clone());
-        let (hub, visitor) = (&hub, &visitor);
         let mut pending = FuturesOrdered::new();
         let mut pings = tokio::time::interval(PING_INTERVAL);
         pings.tick().await;
@@ -113,13 +134,19 @@ impl Listening {
             if !outgoing.is_empty() && !write(socket, outgoing.drain(..)).await {
                 return None;
             }
-            let cursor = self.listener.cursor();
             tokio::select! {
                 next = self.next() => match next {
                     Ok(messages) => outgoing = messages.into_iter().map(|(_, text)| Message::text(text)).collect(),
                     Err(end) => return Some(end),
                 },
-                Some(answer) = pending.next() => outgoing.push(answer),
+                Some(answered) = pending.next() => {
+                    let (answer, renewed): Answer = answered;
+                    if let Some(visitor) = renewed {
+                        self.listener.serve(&visitor);
+                        self.visitor = visitor.into();
+                    }
+                    outgoing.push(Message::text(answer.to_string()));
+                }
                 incoming = socket.recv(), if pending.len() < PENDING_MAX => {
                     let text = match incoming? {
                         Ok(Message::Text(text)) => text.to_string(),
@@ -127,7 +154,7 @@ impl Listening {
                         Ok(_) => continue,
                         Err(_) => return Some((close_code::SIZE, "the message is too large, or malformed")),
                     };
-                    pending.push_back(async move { Message::text(hub.handle_as(visitor, &text, Some(cursor)).await.to_string()) });
+                    pending.push_back(self.answer(text));
                 }
                 _ = pings.tick() => outgoing.push(Message::Ping(Default::default())),
             }

@@ -1,10 +1,10 @@
 //! `/rooms/{stream}`: a WebSocket, or `POST` for one message and `/-/events` to listen.
 //! Below it are a sale's pages and catalogue.
 
+mod caller;
 mod listening;
 mod sale;
 
-use crate::config::Rooms;
 use crate::service::RoomService;
 use headwater_context::Context;
 use headwater_http::Problem;
@@ -13,9 +13,8 @@ use headwater_http::errors;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::hub::{Client, GUEST_PREFIX, Visitor};
-use crate::message::{self, NAME_MAX, Refused};
-use crate::rules::sale::Identity;
+use crate::hub::Visitor;
+use crate::message::Refused;
 use axum::body::Body;
 use axum::extract::ws::WebSocketUpgrade;
 use axum::extract::{FromRequestParts as _, State};
@@ -23,13 +22,14 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Extension, Json, Router};
 use headwater_access::request::HttpRequest;
-use headwater_access::{AccessRequest, Action, Grant, Nearness, Protocol, RoomRights, SaleRights};
+use headwater_access::{Action, Protocol};
 use headwater_media::StreamName;
 use http::StatusCode;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use http::request::Parts;
 use serde_json::{Value, json};
 
+use self::caller::Caller;
 use self::listening::Listening;
 use headwater_http::Peer;
 use headwater_http::params::{self, PathParam};
@@ -45,8 +45,7 @@ pub(crate) struct Visit<'a> {
     rooms: &'a RoomService,
     parts: &'a Parts,
     http: HttpRequest<'a>,
-    room: StreamName,
-    question: AccessRequest,
+    caller: Caller,
 }
 
 impl<'a> Visit<'a> {
@@ -57,69 +56,35 @@ impl<'a> Visit<'a> {
     ) -> Self {
         let (context, http) = (&*rooms.context, params::for_access(peer, parts));
         let question = http.question(&context.access, Action::Play, Some(&room), Protocol::Room);
-        Self { context, rooms, parts, http, room, question }
+        let caller = Caller { room, question, name: params::query(parts, "name") };
+        Self { context, rooms, parts, http, caller }
     }
 
     /// Decides a single request.
     pub(crate) async fn authorize(&self) -> Result<Visitor, Problem> {
-        let grant = self.context.access.authorize(&self.question).await;
-        self.visitor(
-            &grant.map_err(|refusal| errors::refused(&refusal, self.http, &self.context.access))?,
-        )
+        let grant = self.context.access.authorize(&self.caller.question).await;
+        let grant =
+            grant.map_err(|refusal| errors::refused(&refusal, self.http, &self.context.access))?;
+        Ok(self.caller.visitor(self.rooms, &grant)?)
     }
 
     /// Whether a client without credentials may listen. A refusal is not counted against it.
     pub(crate) fn is_open_to_strangers(&self) -> bool {
-        self.context.access.needs_no_credentials(&self.question)
+        self.context.access.needs_no_credentials(&self.caller.question)
     }
 
     pub(crate) fn has_credentials(&self) -> bool {
-        !self.question.credentials.is_empty()
+        !self.caller.question.credentials.is_empty()
     }
 
     /// Whether it has credentials other than an operator's token, which may not allow to listen.
     pub(crate) fn may_name_a_clerk(&self) -> bool {
-        self.has_credentials() && !self.question.credentials.claims_admin()
-    }
-
-    fn visitor(&self, grant: &Grant) -> Result<Visitor, Problem> {
-        let (access, AccessRequest { address, nearness, .. }) =
-            (&self.context.access, &self.question);
-        let SaleRights { clerk, paddle, name, bid_limit, issued, .. } =
-            access.sale_rights(&self.question, grant);
-        let subject = grant.subject().map(str::to_owned);
-        let hidden =
-            subject.clone().filter(|subject| paddle.as_ref().is_some_and(|shown| shown != subject));
-        let identity = Identity { subject: hidden, name, limit: bid_limit, issued };
-        let mut client = Client {
-            room: self.room.clone(),
-            subject: paddle.or(subject),
-            rights: access.room_rights(&self.question, grant),
-            address: Some(*address)
-                .filter(|address| !access.is_own(*address) || *nearness == Nearness::Proxied),
-        };
-        if let Some(name) = params::query(self.parts, "name")
-            .filter(|_| client.subject.is_none() && self.takes_guests())
-        {
-            let name = message::text(&name.into(), "name", NAME_MAX / 2)?;
-            let name = message::printable(name.trim().to_owned(), "name")?;
-            client.subject = Some(format!("{GUEST_PREFIX}{name}"));
-            client.rights =
-                RoomRights { moderate: client.rights.moderate, ..RoomRights::PARTICIPANT };
-        }
-        Ok(Visitor { client, identity, is_clerk: clerk, proof: self.rooms.proof(&self.question) })
-    }
-
-    fn takes_guests(&self) -> bool {
-        let config = self.context.config();
-        self.rooms.demo.get() == Some(&self.room)
-            || config.section::<Rooms>().guests.iter().any(|pattern| pattern.matches(&self.room))
+        self.has_credentials() && !self.caller.question.credentials.claims_admin()
     }
 
     /// Opens a session that listens.
-    async fn listen(&self) -> Result<Listening, Problem> {
-        let rooms = &self.rooms;
-        let ticket = self.context.access.admit(self.question.clone()).await;
+    async fn listen(&self, rooms: &Arc<RoomService>) -> Result<Listening, Problem> {
+        let ticket = self.context.access.admit(self.caller.question.clone()).await;
         let ticket =
             ticket.map_err(|refusal| errors::refused(&refusal, self.http, &self.context.access))?;
         if self.context.closing.is_cancelled() {
@@ -143,21 +108,18 @@ impl<'a> Visit<'a> {
             .map(|text| text.parse())
             .transpose()
             .map_err(|why| Refused::invalid(format!("after: {why}")))?;
-        let visitor = self.visitor(ticket.grant())?;
+        let visitor = self.caller.visitor(rooms, ticket.grant())?;
         let listener = rooms
             .hub
             .listen_for(&visitor, after)
             .map_err(|refused| errors::limit_reached(refused.detail, 5))?;
-        let (hub, closing) = (Arc::clone(&rooms.hub), self.context.closing.clone());
-        let cluster = rooms.cluster_tag().to_owned();
+        let caller = Arc::new(self.caller.of_session(ticket.session()));
         Ok(Listening {
-            cluster,
-            visitor,
-            takes_guests: self.takes_guests(),
-            hub,
+            rooms: Arc::clone(rooms),
             listener,
+            caller,
+            visitor: Arc::new(visitor),
             ticket,
-            closing,
         })
     }
 }
@@ -179,7 +141,7 @@ async fn listen(
         if let Some(resource) = resource.filter(|resource| *resource != "events") {
             return visit.read(resource).await;
         }
-        let listening = visit.listen().await?;
+        let listening = visit.listen(&rooms).await?;
         match upgrade {
             _ if resource.is_some() => Ok(listening.into_events()),
             Ok(upgrade) => Ok(listening.into_socket(upgrade)),

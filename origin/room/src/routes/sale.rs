@@ -55,12 +55,12 @@ impl Visit<'_> {
             return Err(Refused::new("not-allowed", detail).into());
         }
         self.rooms.hub.admit_read(&visitor.client)?;
-        send_log(&self.rooms.hub, self.room.clone(), Edition::Bidders).await
+        send_log(&self.rooms.hub, self.caller.room.clone(), Edition::Bidders).await
     }
 
     async fn catalogue(&self, query: Query) -> Result<Response, Problem> {
         self.rooms.hub.admit_read(&self.authorize().await?.client)?;
-        let (digest, text) = self.rooms.hub.query_public(&self.room, &query).await?;
+        let (digest, text) = self.rooms.hub.query_public(&self.caller.room, &query).await?;
         let tag = format!("\"{:016x}\"", digest.short());
         let known = self.parts.headers.get(IF_NONE_MATCH).and_then(|tags| tags.to_str().ok());
         let is_known = known.is_some_and(|tags| tags.contains(&tag));

@@ -4,6 +4,7 @@
 mod access;
 mod cluster;
 mod node;
+mod operator_token;
 pub(super) mod page_status;
 mod removal;
 mod sessions;
@@ -27,7 +28,15 @@ pub use crate::deprecated::http::api::*;
 pub use crate::quorum::Quorum;
 
 pub(super) fn add(site: &Arc<Site>, api: &mut Api) {
-    for add in [node::add, streams::add, thumbnail::add, sessions::add, cluster::add, access::add] {
+    for add in [
+        node::add,
+        streams::add,
+        thumbnail::add,
+        operator_token::add,
+        sessions::add,
+        cluster::add,
+        access::add,
+    ] {
         add(&mut api.with(Arc::clone(site)));
     }
 }
