@@ -17,9 +17,12 @@ use headwater_live::clock::Clock;
 use headwater_live::layers::{LayerHysteresis, keeps_up};
 use headwater_live::sessions::{Role, SessionHandle};
 use headwater_media::{
-    Broadcast, BroadcastState, MediaKind, SessionId, StreamName, Track, TrackName, WallTime,
+    Broadcast, BroadcastState, Language, MediaKind, SessionId, StreamName, Track, TrackName,
+    WallTime,
 };
-use headwater_sfu::{Bandwidth, CloseReason, OfferedCodecs, PlayTracks, SessionStats, Sfu};
+use headwater_sfu::{
+    Bandwidth, CloseReason, OfferedCodecs, PlayTracks, SessionStats, Sfu, SfuError,
+};
 use headwater_transcode::audio::{AudioTarget, Listening};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, Interval};
@@ -34,6 +37,8 @@ use crate::standby;
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// Maximum wait for a new stream's first track, and for the other tracks after the first.
 const TRACKS_WAIT: Duration = Duration::from_secs(3);
+/// The others get this long in any case: a relay receives old tracks one after another.
+const TRACKS_WAIT_MIN: Duration = Duration::from_millis(300);
 /// Maximum wait for the owner to plan a rendition of video that the viewer cannot play.
 const PLAN_WAIT: Duration = Duration::from_millis(300);
 /// Maximum wait for a keyframe of a lighter or requested layer, and of a heavier one.
@@ -69,6 +74,7 @@ pub(crate) async fn play(
         params::number(&request.parts, "target_latency_ms", "a whole number of milliseconds")?;
     let configured = || context.config().target_latency(stream);
     let target = target.map(|ms| Duration::from_millis(ms.into())).or_else(configured);
+    let language = params::query(&request.parts, "language").and_then(|tag| Language::parse(&tag));
     let mut found = context.streams.find(stream);
     let has_started = |broadcast: &Broadcast| broadcast.tracks().iter().any(Track::is_ready);
     let is_pending = !found.as_ref().is_some_and(has_started);
@@ -117,7 +123,13 @@ pub(crate) async fn play(
     let session = context.sessions.open_admitted(info, ticket).map_err(errors::session_limit)?;
     let id = session.id();
     let codecs = OfferedCodecs::of(offer);
-    let (audio, video) = tokio::join!(audio(context, &broadcast), video(&broadcast, codecs));
+    let other = language.and_then(|language| other_language(&broadcast, &language));
+    let (audio, video) =
+        tokio::join!(audio(context, &broadcast, other.as_ref()), video(&broadcast, codecs));
+    if other.is_some() && audio.is_none() {
+        let why = "this language cannot be converted to Opus now: play it by HLS".to_owned();
+        return Err(sfu_problem(SfuError::NotAcceptable(why)));
+    }
     let tracks =
         PlayTracks { video: video.clone(), audio: audio.as_ref().map(|(track, _)| track.clone()) };
     step("negotiate");
@@ -142,6 +154,7 @@ pub(crate) async fn play(
         switch: None,
         stalled_since: None,
         audio,
+        has_other_language: other.is_some(),
         missing: answer.lacks,
     };
     tokio::spawn(supervise(
@@ -158,7 +171,8 @@ pub(crate) async fn play(
 }
 
 /// Waits up to `timeout` for all tracks to start, so that their codecs are known. An announced but
-/// silent track delays players only until [`TRACKS_WAIT`] after the first track started.
+/// silent track delays players only until [`TRACKS_WAIT`] after the first track started, and then
+/// by [`TRACKS_WAIT_MIN`].
 async fn wait_for_tracks(broadcast: &Broadcast, clock: Clock, timeout: Duration) {
     let mut changes = broadcast.watch();
     let started = async {
@@ -167,7 +181,8 @@ async fn wait_for_tracks(broadcast: &Broadcast, clock: Clock, timeout: Duration)
             let all = join_all(tracks.iter().map(Track::ready));
             let late = async {
                 let _ = select_all(tracks.iter().map(|track| Box::pin(track.ready()))).await;
-                tokio::time::sleep(TRACKS_WAIT.saturating_sub(age(&tracks, clock))).await;
+                let left = TRACKS_WAIT.saturating_sub(age(&tracks, clock));
+                tokio::time::sleep(left.max(TRACKS_WAIT_MIN)).await;
             };
             if !tracks.is_empty() {
                 tokio::select! {
@@ -239,9 +254,25 @@ fn published_audio(broadcast: &Broadcast) -> Option<Track> {
 /// An audio track, and the handle that keeps its transcoder running.
 type Audio = (Track, Option<Listening>);
 
-/// The audio as Opus, transcoded from AAC if necessary. Falls back to the original track, so that
-/// the SFU can report why it is unsuitable.
-async fn audio(context: &Context, broadcast: &Broadcast) -> Option<Audio> {
+/// The track in `language`, unless the first audio track has it, or none does.
+fn other_language(broadcast: &Broadcast, language: &Language) -> Option<Track> {
+    let speaks = |track: &Track| {
+        track.kind() == MediaKind::Audio
+            && is_playable(track)
+            && track.language().as_ref() == Some(language)
+    };
+    if broadcast.track(&TrackName::audio()).is_some_and(|first| speaks(&first)) {
+        return None;
+    }
+    broadcast.tracks().iter().find(|track| speaks(track)).cloned()
+}
+
+/// The first audio track or the `other` as Opus, transcoded from AAC if necessary. The first falls back
+/// to the original track, so that the SFU can report why it is unsuitable.
+async fn audio(context: &Context, broadcast: &Broadcast, other: Option<&Track>) -> Option<Audio> {
+    if let Some(other) = other {
+        return context.bridges.local_opus(broadcast, other, TRACKS_WAIT).await;
+    }
     match context.bridges.track(broadcast, AudioTarget::Opus, TRACKS_WAIT).await {
         Some(audio) => Some(audio),
         None => published_audio(broadcast).map(|track| (track, None)),
@@ -271,6 +302,8 @@ struct Playback {
     /// Since when the video has been stalled while another track continues.
     stalled_since: Option<Instant>,
     audio: Option<Audio>,
+    /// The audio is not the first track's, so this node converts it whichever owns the stream.
+    has_other_language: bool,
     /// Media kinds that the player requested but the stream did not have.
     missing: Vec<MediaKind>,
 }
@@ -281,6 +314,7 @@ impl Playback {
     fn keep_transcoding(&mut self, context: &Context, stream: &StreamName) {
         let unsupported = self.has_unsupported_audio();
         if let Some((track, listening)) = &mut self.audio
+            && !self.has_other_language
             && (unsupported || *track.name() == AudioTarget::Opus.track_name())
         {
             let broadcast = context.streams.get(stream);
@@ -545,6 +579,7 @@ mod tests {
             switch: None,
             stalled_since: None,
             audio: None,
+            has_other_language: false,
             missing: Vec::new(),
         }
     }
@@ -585,5 +620,28 @@ mod tests {
         audio.begin_group(header).unwrap();
         let started = wait_for_tracks(&broadcast, clock, Duration::from_secs(60));
         tokio::time::timeout(TRACKS_WAIT, started).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_relays_first_viewer_waits_for_old_tracks_that_arrive_one_after_another() {
+        let clock = Clock::start();
+        let broadcast = Broadcast::new(StreamName::parse("a").unwrap(), BusLimits::default());
+        let [mut first, mut second] = ["audio", "audio-2"].map(|name| {
+            broadcast.add_track(TrackName::parse(name).unwrap(), MediaKind::Audio).unwrap()
+        });
+        let opus = Codec::Opus(OpusConfig { channels: 2, pre_skip: 0, input_sample_rate: 48_000 });
+        let header = header(opus, clock.now().plus_micros(-10_000_000));
+        first.begin_group(header.clone()).unwrap();
+        let arrive = async {
+            tokio::time::sleep(TRACKS_WAIT_MIN / 10).await;
+            second.begin_group(header).unwrap();
+            std::future::pending::<()>().await;
+        };
+        tokio::select! {
+            biased;
+            () = arrive => {}
+            () = wait_for_tracks(&broadcast, clock, Duration::from_secs(60)) => {}
+        }
+        assert!(broadcast.tracks().iter().all(Track::is_ready));
     }
 }

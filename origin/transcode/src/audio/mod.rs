@@ -1,7 +1,8 @@
 //! Audio bridges: on-demand transcodes from AAC to Opus for WebRTC, and from Opus to AAC for HLS.
 //!
 //! A bridge adds an audio track with the same groups to the broadcast. It runs while it has
-//! listeners and lingers afterwards.
+//! listeners and lingers afterwards. The bridge of a further language is local: its track is in a
+//! broadcast of its own, which only this node's WebRTC sessions read.
 
 mod codecs;
 mod converter;
@@ -14,9 +15,10 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use headwater_live::clock::Clock;
+use headwater_live::ownership::PauseDetector;
 use headwater_live::streams::{Streams, TranscodedTracks, TranscodedWriter};
 use headwater_media::{
-    Broadcast, BroadcastState, Item, Labels, Start, StreamName, Track, TrackName,
+    Broadcast, BroadcastState, Epoch, Item, Labels, Start, StreamName, Track, TrackName,
 };
 use parking_lot::Mutex;
 
@@ -77,11 +79,17 @@ struct Shared {
 /// Only the owner transcodes, so that all nodes serve identical bytes.
 pub type OwnedTracks = Arc<dyn Fn(&Broadcast) -> Option<TranscodedTracks> + Send + Sync>;
 
+/// A bridge's stream, its output, and the track that it reads.
+type Key = (StreamName, AudioTarget, TrackName);
+
 /// The running bridges.
-type Running = HashMap<(StreamName, AudioTarget), Arc<Lease>>;
+type Running = HashMap<Key, Arc<Lease>>;
 
 /// Tracks the demand for one bridge.
 struct Lease {
+    source: Track,
+    /// The broadcast that `tracks` belong to.
+    output: Broadcast,
     tracks: TranscodedTracks,
     listeners: AtomicUsize,
     /// Wall-clock time in microseconds.
@@ -141,7 +149,7 @@ impl AudioBridges {
         if self.is_source(broadcast, target) {
             return;
         }
-        let key = (broadcast.name().clone(), target);
+        let key = (broadcast.name().clone(), target, TrackName::audio());
         let running = self.shared.running.lock();
         let others_wait = self.shared.full.load(Ordering::Relaxed)
             && running.len() >= self.shared.options.bridges_max;
@@ -155,17 +163,63 @@ impl AudioBridges {
     #[must_use]
     pub fn listen(&self, broadcast: &Broadcast, target: AudioTarget) -> Option<Listening> {
         let tracks = (self.shared.owned_tracks)(broadcast)?;
-        let key = (broadcast.name().clone(), target);
-        let now = self.shared.clock.now().micros();
+        let key = (broadcast.name().clone(), target, TrackName::audio());
         let mut running = self.shared.running.lock();
         // A bridge from an earlier ownership of the stream is about to end, so ignore it. A current
         // one continues whatever codec a new publisher sends: its listeners know no other track.
         if let Some(lease) = running.get(&key).filter(|lease| lease.tracks.is(&tracks)) {
-            lease.last_wanted.store(now, Ordering::Relaxed);
-            lease.listeners.fetch_add(1, Ordering::Relaxed);
-            return Some(Listening { clock: self.shared.clock, lease: Arc::clone(lease) });
+            return Some(self.join(lease));
         }
-        let source = source(broadcast)?;
+        self.start(&mut running, key, (broadcast, source(broadcast)?), (broadcast.clone(), tracks))
+    }
+
+    /// A further audio track of `broadcast` as Opus, converted on this node if necessary. `None` if
+    /// that is impossible, or has not begun within `timeout`.
+    #[doc(hidden)]
+    pub async fn local_opus(
+        &self,
+        broadcast: &Broadcast,
+        source: &Track,
+        timeout: Duration,
+    ) -> Option<(Track, Option<Listening>)> {
+        if has_codec(source, AudioTarget::Opus) {
+            return Some((source.clone(), None));
+        }
+        let listening = self.listen_locally(broadcast, source)?;
+        let track = listening.lease.output.track(&AudioTarget::Opus.track_name())?;
+        let has_begun = tokio::time::timeout(timeout, track.ready()).await.ok()?;
+        has_begun.then_some((track, Some(listening)))
+    }
+
+    fn listen_locally(&self, broadcast: &Broadcast, source: &Track) -> Option<Listening> {
+        let key = (broadcast.name().clone(), AudioTarget::Opus, source.name().clone());
+        let mut running = self.shared.running.lock();
+        if let Some(lease) = running.get(&key).filter(|lease| lease.source.is(source)) {
+            return Some(self.join(lease));
+        }
+        let output = Broadcast::new(broadcast.name().clone(), *broadcast.limits());
+        // No other node reads it, so ownership does not matter.
+        let never_paused = Arc::new(PauseDetector::new(Duration::MAX));
+        let tracks =
+            TranscodedTracks::new(output.clone(), (self.shared.clock, never_paused), Vec::new());
+        tracks.begin(Epoch(0));
+        self.start(&mut running, key, (broadcast, source.clone()), (output, tracks))
+    }
+
+    fn join(&self, lease: &Arc<Lease>) -> Listening {
+        lease.last_wanted.store(self.shared.clock.now().micros(), Ordering::Relaxed);
+        lease.listeners.fetch_add(1, Ordering::Relaxed);
+        Listening { clock: self.shared.clock, lease: Arc::clone(lease) }
+    }
+
+    fn start(
+        &self,
+        running: &mut Running,
+        key: Key,
+        (broadcast, source): (&Broadcast, Track),
+        (output, tracks): (Broadcast, TranscodedTracks),
+    ) -> Option<Listening> {
+        let (target, now) = (key.1, self.shared.clock.now().micros());
         let codec = source.config()?.codec.clone();
         if target.is(&codec) || !AudioTarget::can_read(&codec) {
             return None;
@@ -189,7 +243,7 @@ impl AudioBridges {
             }
         };
         let (listeners, last_wanted) = (AtomicUsize::new(1), AtomicI64::new(now));
-        let lease = Arc::new(Lease { tracks, listeners, last_wanted });
+        let lease = Arc::new(Lease { source, output, tracks, listeners, last_wanted });
         running.insert(key.clone(), Arc::clone(&lease));
         self.shared.full.store(false, Ordering::Relaxed);
         self.shared.track_refused.store(false, Ordering::Relaxed);
@@ -199,7 +253,7 @@ impl AudioBridges {
         tokio::spawn(async move {
             // Created inside the task: dropping it takes the lock that is held here.
             let registration = Registration { shared, key, broadcast, lease: registered };
-            run(&registration, &source, &mut converter).await;
+            run(&registration, &mut converter).await;
         });
         Some(Listening { clock: self.shared.clock, lease })
     }
@@ -245,7 +299,7 @@ async fn wait_for_track(broadcast: &Broadcast, name: &TrackName) -> Option<Track
 /// A bridge's entry in [`Running`]. Removed on drop, including on panic.
 struct Registration {
     shared: Arc<Shared>,
-    key: (StreamName, AudioTarget),
+    key: Key,
     broadcast: Broadcast,
     lease: Arc<Lease>,
 }
@@ -282,6 +336,10 @@ impl Registration {
 impl Drop for Registration {
     fn drop(&mut self) {
         self.unregister(&mut self.shared.running.lock());
+        if !self.lease.output.is(&self.broadcast) {
+            // Also if a newer bridge has taken its entry.
+            self.lease.tracks.close(&self.key.1.track_name());
+        }
         metrics::gauge!("headwater_audio_bridges").decrement(1.0);
         tracing::info!(stream = %self.key.0, codec = self.key.1.as_str(), "audio bridge stopped");
     }
@@ -298,15 +356,16 @@ fn start_position(source: &Track, writer: &TranscodedWriter) -> Start {
 }
 
 /// Runs one bridge until it is idle or its source ends.
-async fn run(registration: &Registration, source: &Track, converter: &mut Converter) {
-    let (stream, target) = &registration.key;
+async fn run(registration: &Registration, converter: &mut Converter) {
+    let (stream, target, _) = &registration.key;
+    let Lease { source, output, .. } = &*registration.lease;
     metrics::gauge!("headwater_audio_bridges").increment(1.0);
     tracing::info!(%stream, codec = target.as_str(), "audio bridge started");
     let mut cursor = source.read(start_position(source, converter.writer()));
     let mut watch = registration.broadcast.watch();
     let label = || {
         let labels = Labels::clone(&source.labels());
-        registration.broadcast.label_track(&target.track_name(), labels);
+        output.label_track(&target.track_name(), labels);
     };
     label();
     loop {
@@ -324,6 +383,9 @@ async fn run(registration: &Registration, source: &Track, converter: &mut Conver
             tokio::time::sleep(PAUSED_INTERVAL).await;
         }
         let boundary = matches!(item, Item::Group { .. });
+        if boundary && !output.is(&registration.broadcast) {
+            output.set_clock_ahead(source.clock_ahead_micros());
+        }
         if matches!(item, Item::End) || converter.writer().is_closed() {
             return;
         }

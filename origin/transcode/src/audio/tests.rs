@@ -288,6 +288,28 @@ async fn only_the_owner_transcodes() {
 }
 
 #[tokio::test]
+async fn a_local_bridge_runs_on_any_node_and_adds_nothing_to_the_stream() {
+    let mut aac = source(AudioTarget::Aac, 2);
+    aac.write(0..0);
+    let (published, wait) = (aac.writer.track().clone(), Duration::from_secs(10));
+    let relay = |bridges_max| {
+        let options = AudioOptions { bridges_max, ..AudioOptions::default() };
+        AudioBridges::new(Clock::start(), options, Arc::new(|_| None))
+    };
+    assert!(relay(0).local_opus(&aac.broadcast, &published, wait).await.is_none());
+    let bridges = relay(1);
+    let (first, _listening) = bridges.local_opus(&aac.broadcast, &published, wait).await.unwrap();
+    let (second, _listening) = bridges.local_opus(&aac.broadcast, &published, wait).await.unwrap();
+    assert!(first.is(&second) && has_codec(&first, AudioTarget::Opus));
+    assert_eq!(aac.broadcast.tracks().len(), 1);
+
+    let mut cursor = first.read(Start::Oldest);
+    aac.writer.finish();
+    let ended = async { while !matches!(cursor.next().await, Item::End) {} };
+    tokio::time::timeout(wait, ended).await.expect("it ends with its source");
+}
+
+#[tokio::test]
 async fn clock_drift_causes_no_gap_and_audio_stays_in_sync() {
     let mut source = source(AudioTarget::Opus, 12);
     // 24 ms in total, which a real clock drifts in a few minutes.
