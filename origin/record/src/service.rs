@@ -7,7 +7,7 @@ use axum::Router;
 use headwater_context::meeting::Events;
 use headwater_context::{Capability, Context};
 use headwater_http::api::Api;
-use headwater_media::StreamName;
+use headwater_media::{StreamName, WallTime};
 
 use crate::recorder::stand_in;
 use crate::recordings::{RecordingStatus, Recordings};
@@ -24,6 +24,12 @@ impl RecordService {
     /// The stream's recording and this node's uploads of it, for the API.
     pub fn describe(&self, stream: &StreamName) -> Option<RecordingStatus> {
         self.0.describe(stream)
+    }
+
+    /// When the stream's running recording began, if this node serves it.
+    pub fn running_since(&self, stream: &StreamName) -> Option<WallTime> {
+        let id = self.0.running(stream)?;
+        self.0.archives.is_served(stream).then(|| WallTime(id.micros()))
     }
 }
 

@@ -71,6 +71,11 @@ impl Archives {
         self.rule(stream).and_then(|rule| rule.to).map(|to| self.open(&to)).transpose()
     }
 
+    /// Whether a `[[record]]` of this node names the stream's storage.
+    pub(crate) fn is_served(&self, stream: &StreamName) -> bool {
+        self.rule(stream).is_some_and(|rule| rule.to.is_some())
+    }
+
     /// The streams with recordings that fall under `rule`.
     async fn streams_of(&self, rule: &Record) -> Result<Vec<StreamName>, StorageError> {
         let mut streams = self.open(rule.to.as_deref().unwrap_or_default())?.streams().await?;

@@ -8,8 +8,8 @@ use headwater_http::api::Json;
 use headwater_http::{Problem, params};
 use std::net::SocketAddr;
 
-use headwater_access::{Action, Grant, Offer, Protocol};
-use headwater_media::{Broadcast, MediaKind, StreamName, Track};
+use headwater_access::{Access, Action, Grant, Offer, Protocol};
+use headwater_media::{Broadcast, MediaKind, StreamName, Track, TrackName};
 use headwater_webrtc::WebRtcSection;
 use http::request::Parts;
 use serde::Serialize;
@@ -23,6 +23,12 @@ pub(in crate::http) struct PageStatus {
     /// `[play] target_latency`.
     target_latency_ms: Option<u128>,
     has_video: bool,
+    /// Those of the audio tracks, the default first.
+    languages: Vec<String>,
+    /// The start of the running recording, back to which a player may rewind.
+    recorded_from: Option<String>,
+    /// Until the request's credentials expire.
+    access_left_ms: Option<i64>,
     /// `[webrtc] standby`, unless a second session would take one of the token's `max_sessions`.
     standby: bool,
     /// Whether `[[ads]]` names the stream.
@@ -45,11 +51,30 @@ struct Preview {
 
 impl Preview {
     fn of(app: &App, grant: &Grant) -> Option<Self> {
-        // Grants expire by the system's clock.
-        let now_ms = app.clock.now().plus_micros(app.clock.off_by()).micros() / 1_000;
-        let left_ms = i64::try_from(grant.expires()?).ok()?.saturating_mul(1_000) - now_ms;
-        Some(Self { offer: grant.offer()?.clone(), left_ms })
+        Some(Self { offer: grant.offer()?.clone(), left_ms: left_ms(app, grant)? })
     }
+}
+
+fn left_ms(app: &App, grant: &Grant) -> Option<i64> {
+    // Grants expire by the system's clock.
+    let now_ms = app.clock.now().plus_micros(app.clock.off_by()).micros() / 1_000;
+    Some(i64::try_from(grant.expires()?).ok()?.saturating_mul(1_000) - now_ms)
+}
+
+fn languages(tracks: &[Track]) -> Vec<String> {
+    let mut audio: Vec<_> =
+        tracks.iter().filter(|track| track.kind() == MediaKind::Audio).collect();
+    // A relay adds tracks in any order.
+    audio.sort_by_key(|track| *track.name() != TrackName::audio());
+    let mut languages = Vec::new();
+    for language in
+        audio.into_iter().filter(|track| !track.is_finished()).filter_map(Track::language)
+    {
+        if !languages.contains(&language) {
+            languages.push(language);
+        }
+    }
+    languages.iter().map(ToString::to_string).collect()
 }
 
 #[derive(Serialize)]
@@ -88,7 +113,12 @@ pub(in crate::http) async fn get(
     let tracks = broadcast.as_ref().map(Broadcast::tracks).unwrap_or_default();
     let owner_ahead_micros = tracks.first().map_or(0, Track::clock_ahead_micros);
     let target = site.context.config().target_latency(stream);
+    let named = site.named().filter(|_| Access::check_recordings(&grant).is_ok());
+    let recorded_from = named.and_then(|named| named.recordings.running_since(stream));
     Ok(Json(PageStatus {
+        languages: languages(&tracks),
+        recorded_from: recorded_from.map(|time| time.to_rfc3339_millis()),
+        access_left_ms: left_ms(app, &grant),
         time: app.clock.now().plus_micros(owner_ahead_micros).to_rfc3339_millis(),
         target_latency_ms: target.map(|target| target.as_millis()),
         has_video: tracks
