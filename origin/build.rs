@@ -19,8 +19,9 @@ const FETCHED: [(&str, &str); 2] = [
     ("vendor/hls.js.LICENSE.txt", "node_modules/hls.js/LICENSE"),
 ];
 
-/// The player library as one file. It is committed, so that a build needs no npm.
-const LIBRARY: (&str, &str) = ("headwater.js", "dist/headwater.js");
+/// The library's bundles and types. They are committed, so that a build needs no npm.
+const LIBRARY: [(&str, &str); 3] =
+    [("headwater.js", "dist"), ("publisher.js", "dist"), ("headwater.d.ts", "sdk/declarations")];
 
 fn main() -> Result<(), Error> {
     let web = PathBuf::from(variable("CARGO_MANIFEST_DIR")?).join("web");
@@ -33,8 +34,7 @@ fn main() -> Result<(), Error> {
     }
     let fetched = FETCHED.map(|(name, path)| (name.to_owned(), web.join(path)));
     sources.extend(fetched.into_iter().filter(|(_, path)| path.is_file()));
-    let (library, bundle) = LIBRARY;
-    sources.push((library.to_owned(), web.join(bundle)));
+    sources.extend(LIBRARY.map(|(name, folder)| (name.to_owned(), web.join(folder).join(name))));
     sources.sort();
 
     let mut table = String::from("&[\n");
@@ -96,6 +96,7 @@ fn content_type(name: &str) -> &'static str {
         Some("html") => "text/html; charset=utf-8",
         Some("css") => "text/css; charset=utf-8",
         Some("js") => "text/javascript; charset=utf-8",
+        Some("ts") => "application/typescript; charset=utf-8",
         Some("svg") => "image/svg+xml",
         _ => "text/plain; charset=utf-8",
     }

@@ -32,9 +32,13 @@ const POLICY: &str = "default-src 'self'; media-src 'self' blob:; worker-src 'se
                       img-src 'self' data: blob:; base-uri 'none'; frame-ancestors 'self'; \
                       form-action 'self'; object-src 'none'";
 
+/// The library's files, which any site may load from `/sdk/`.
+const LIBRARY: [&str; 3] = ["headwater.js", "publisher.js", "headwater.d.ts"];
+
 /// Pages that fail over to other nodes, and so must be allowed to connect to them.
-const FAILOVER_PAGES: [&str; 7] = [
+const FAILOVER_PAGES: [&str; 8] = [
     "play.html",
+    "stage.html",
     "publish.html",
     "auction.html",
     "watch.html",
@@ -48,19 +52,21 @@ const FAILOVER_POLICY: &str = "default-src 'self'; media-src 'self' blob: http: 
                              form-action 'self'; object-src 'none'";
 
 /// The embedded file for a request path: `/`, `/publish/{stream}`, `/play/{stream}`,
-/// `/embed/{stream}`, `/examples/{page}/{stream}`, `/sdk/headwater.js` or `/assets/{file}`. Stream names are not validated here.
+/// `/embed/{stream}`, `/examples/{page}/{stream}`, `/sdk/{file}` or `/assets/{file}`. Stream names
+/// are not validated here.
 pub fn find(path: &str) -> Option<&'static Asset> {
     let name = match path {
         "/" => "index.html",
         "/recordings" => "recordings.html",
         "/favicon.ico" => "img/logo.svg",
-        "/sdk/headwater.js" => "headwater.js",
         _ => match path.trim_start_matches('/').split_once('/')? {
             ("publish", stream) if !stream.is_empty() => "publish.html",
             ("play", stream) if !stream.is_empty() => "play.html",
             ("embed", stream) if !stream.is_empty() => "embed.html",
             ("examples", page) if page.starts_with("auction/") => "auction.html",
             ("examples", page) if page.starts_with("watch/") => "watch.html",
+            ("examples", page) if page.starts_with("stage/") => "stage.html",
+            ("sdk", file) if LIBRARY.contains(&file) => file,
             ("assets", file) if !file.ends_with(".html") => file,
             _ => return None,
         },
@@ -116,7 +122,7 @@ pub fn respond(asset: &'static Asset, request: &HeaderMap) -> Response<Bytes> {
     ] {
         headers.insert(name, http::HeaderValue::from_static(value));
     }
-    if asset.path == "headwater.js" {
+    if LIBRARY.contains(&asset.path) {
         // Browsers load another origin's modules only with CORS.
         headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, http::HeaderValue::from_static("*"));
     }
@@ -156,6 +162,9 @@ mod tests {
             ("/play/demo", "play.html"),
             ("/embed/demo", "embed.html"),
             ("/sdk/headwater.js", "headwater.js"),
+            ("/sdk/publisher.js", "publisher.js"),
+            ("/sdk/headwater.d.ts", "headwater.d.ts"),
+            ("/examples/stage/show", "stage.html"),
             ("/assets/css/style.css", "css/style.css"),
             ("/assets/js/clockcode.js", "js/clockcode.js"),
             ("/favicon.ico", "img/logo.svg"),
@@ -178,6 +187,7 @@ mod tests {
             "/assets/",
             "//",
             "/assets/css",
+            "/sdk/play.html",
         ] {
             assert!(find(path).is_none(), "{path}");
         }

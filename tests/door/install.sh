@@ -123,5 +123,14 @@ setup_unit() {
 
 setup_e2e() {
   need_apt chromium=chromium nft=nftables ip=iproute2 openssl=openssl && need_encoders && need_players &&
-    need_otlp && need_python_peers && need_npm tests/e2e && need_npm tests/lint
+    need_otlp && need_python_peers && need_npm tests/e2e && need_npm tests/lint && install_react_example
+}
+
+# A fresh copy of the example with the packed library, made here since the tests have no network.
+install_react_example() {
+  local project=$OUT/react package
+  rm -rf "$project" && mkdir -p "$project" &&
+    cp -r examples/react/{src,index.html,tsconfig.json,package.json,package-lock.json} "$project" &&
+    package=$(npm pack --silent --pack-destination "$project" ./origin/web/sdk) &&
+    npm install --prefix "$project" --silent --no-audit --no-fund --prefer-offline "$project/$package"
 }

@@ -9,7 +9,7 @@ node_script() {
 describe 'long goals' '[FILE…] --release' '50 min' \
   'The e2e files that have goals for latency, freezes and sync, at full length. Needs an idle machine.'
 run_long_goals() {
-  local specs=(backup drain failover hops latency layers loss moment monetize operations record renditions rooms)
+  local specs=(backup drain failover hops latency layers loss moment monetize operations record renditions rooms studio)
   expect_names "${specs[@]}"
   ((${#NAMES[@]})) || NAMES=("${specs[@]}")
   TEST_OPTIONS+=' strict'
@@ -46,6 +46,17 @@ describe 'long firewall' --release '3 min' 'WebRTC where only TCP 443 passes, in
 run_long_firewall() {
   step "set up Firefox and coturn" need_apt firefox-esr=firefox-esr certutil=libnss3-tools turnserver=coturn &&
     prepare_e2e && step firewall run_specs firewall
+}
+
+describe 'long firefox' --release '3 min' 'Firefox publishes with the library, and loses its origin.'
+run_long_firefox() {
+  step "set up Firefox" need_apt firefox-esr=firefox-esr && prepare_e2e && step firefox run_specs ../long/firefox
+}
+
+describe 'long rewind' --release '12 min' 'A viewer goes back ten minutes, by keyboard.'
+run_long_rewind() {
+  TEST_OPTIONS+=' seconds=600'
+  prepare_e2e && step rewind run_specs rewind
 }
 
 describe 'long regions-play' '' '3 min' 'Chromium plays from a relay below a relay, over links with delay.'

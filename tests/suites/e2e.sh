@@ -2,7 +2,8 @@
 # Tests with browsers, encoders and players: the files of tests/e2e/specs.
 
 # These mostly wait and check neither frame rates nor latency, so a compiler may use the time that they leave.
-E2E_UNTIMED=(api asleep operations pages record recorded remotes resume rooms sale sale-api screens sources)
+E2E_UNTIMED=(api asleep operations package pages record recorded remotes renewal resume rewind rooms sale sale-api
+  screens sources studio)
 # The same holds for these, whose two lists also run side by side.
 E2E_FIRST=(dash)
 E2E_SECOND=(publisher events badlink access clockcode lateness servers session ticker)

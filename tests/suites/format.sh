@@ -1,37 +1,51 @@
 # shellcheck shell=bash
-# The files that tools write: formatted sources and the player library's bundle. `lint` checks them.
+# The files that tools write: formatted sources, and the library's bundles and types. `lint` checks them.
 
-BUNDLE=origin/web/dist/headwater.js
+BUNDLES=(origin/web/dist/headwater.js origin/web/dist/publisher.js origin/web/sdk/declarations/headwater.d.ts)
 
-describe format '' '20 s' "Formats Rust and JavaScript, and rebuilds $BUNDLE."
+describe format '' '30 s' "Formats Rust and JavaScript, and rebuilds the library's bundles and types."
 run_format() {
   step rustfmt cargo fmt --all
-  step "set up format" need_npm tests/lint && step prettier run_prettier --write && step bundle write_bundle
+  step "set up format" need_npm tests/lint && step prettier run_prettier --write && step bundle write_bundles
 }
 
 # run_prettier --check|--write
 run_prettier() {
-  "$NPM_BIN/prettier" "$1" --config tests/lint/prettier.json --log-level warn '**/*.{js,mjs,mts,d.ts}' "!$BUNDLE"
+  "$NPM_BIN/prettier" "$1" --config tests/lint/prettier.json --log-level warn '**/*.{js,mjs,mts,tsx,d.ts}' \
+    '!tests/out' "${BUNDLES[@]/#/!}"
 }
 
-# Names are kept, so that stack traces can be read.
-print_bundle() {
-  "$NPM_BIN/esbuild" origin/web/sdk/headwater.js --bundle --format=esm --charset=utf8 --minify-whitespace \
-    --line-limit=1000 --log-level=warning \
-    --banner:js="// Headwater's player library. MIT OR Apache-2.0. Generated from origin/web/sdk by tests/run format."
+# Makes each of BUNDLES in $OUT/bundles. Functions keep their names, so that stack traces can be read.
+make_bundles() {
+  local made=$OUT/bundles
+  rm -rf "$made"
+  "$NPM_BIN/esbuild" origin/web/sdk/{headwater,publisher}.js --bundle --format=esm --charset=utf8 --minify \
+    --keep-names --line-limit=1000 --log-level=warning --outdir="$made" \
+    --banner:js="// Headwater's library. MIT OR Apache-2.0. Generated from origin/web/sdk by tests/run format." &&
+    "$NPM_BIN/tsc" --project tests/lint --noEmit false --declaration --emitDeclarationOnly --rootDir origin/web \
+      --outDir "$made" &&
+    cp origin/web/sdk/*.d.ts "$made/sdk" &&
+    "$NPM_BIN/dts-bundle-generator" --silent --no-banner --inline-declare-global \
+      --project tests/lint/tsconfig.json --out-file "$made/headwater.d.ts" "$made/sdk/public.d.ts"
 }
 
 # Leaves a current bundle alone: a newer file would make cargo build the node again.
-write_bundle() {
-  print_bundle >"$OUT/headwater.js" || return
-  cmp -s "$OUT/headwater.js" "$BUNDLE" || cp "$OUT/headwater.js" "$BUNDLE"
+write_bundles() {
+  local bundle
+  make_bundles || return
+  for bundle in "${BUNDLES[@]}"; do
+    cmp -s "$OUT/bundles/${bundle##*/}" "$bundle" || cp "$OUT/bundles/${bundle##*/}" "$bundle" || return
+  done
 }
 
-check_bundle() {
-  print_bundle >"$OUT/headwater.js" || return
-  cmp -s "$OUT/headwater.js" "$BUNDLE" && return
-  echo "$BUNDLE does not match origin/web/sdk: run tests/run format"
-  return 1
+check_bundles() {
+  local bundle
+  make_bundles || return
+  for bundle in "${BUNDLES[@]}"; do
+    cmp -s "$OUT/bundles/${bundle##*/}" "$bundle" && continue
+    echo "$bundle does not match origin/web/sdk: run tests/run format"
+    return 1
+  done
 }
 
 check_format() {

@@ -15,7 +15,7 @@ run_fmt() {
   step fmt cargo fmt --all --check
 }
 
-describe scripts '' '30 s' "Prettier, ESLint, tsc, ShellCheck, and whether the player library's bundle is current."
+describe scripts '' '30 s' "Prettier, ESLint, tsc, ShellCheck, and whether the library's bundles are current."
 run_scripts() {
   step "set up lint" setup_scripts && step scripts check_scripts
 }
@@ -50,7 +50,7 @@ check_scripts() {
   local scripts status=0
   mapfile -t scripts < <(list_shell_scripts)
   check prettier check_format || status=1
-  check bundle check_bundle || status=1
+  check bundles check_bundles || status=1
   check eslint "$NPM_BIN/eslint" --config tests/lint/eslint.config.js --max-warnings 0 . || status=1
   check tsc "$NPM_BIN/tsc" --project tests/lint || status=1
   check "shellcheck (${#scripts[@]} scripts)" shellcheck "${scripts[@]}" || status=1

@@ -28,7 +28,7 @@ pub(super) fn router() -> Router<Arc<Site>> {
         .route("/play/{*stream}", get(stream_page))
         .route("/embed/{*stream}", get(embed))
         .route("/examples/{*page}", get(page))
-        .route("/sdk/headwater.js", get(page))
+        .route("/sdk/{file}", get(page))
         .route("/assets/{*file}", get(page))
         .route("/favicon.ico", get(page))
         .route("/.well-known/acme-challenge/{token}", get(acme_challenge))

@@ -1,5 +1,4 @@
 // What a page's own address says: its stream, its token, and the nodes to play from.
-import { causeOf, hasStatus, isNodeClosed, withQuery } from '../sdk/request.js';
 import { baseOf } from '../sdk/servers.js';
 
 /**
@@ -14,25 +13,6 @@ export function streamOfPage(page) {
 export function tokenOfPage() {
   const query = new URLSearchParams(window.location.search);
   return query.get('token') || query.get('jwt');
-}
-
-/**
- * The absolute URL of `path`, with the page's token and `query` added.
- * @param {string} path
- * @param {Record<string, string>} query
- */
-export function withToken(path, query = {}) {
-  return withQuery(new URL(path, window.location.href).href, { token: tokenOfPage(), ...query });
-}
-
-/**
- * The message for a publisher: the cause, and the remedy if a token is missing or invalid.
- * @param {unknown} error
- */
-export function adviceFor(error) {
-  if (!hasStatus(error, 401) || isNodeClosed(error)) return causeOf(error);
-  if (tokenOfPage()) return `${causeOf(error)} Ask for a new link.`;
-  return 'This stream needs a token: open it with a link that contains “?token=”.';
 }
 
 /** IP addresses and names that are local to one network. */
@@ -83,6 +63,8 @@ export function playerAttributes(stream, query) {
     protocol: query.get('protocol') ?? (noWhep === noHls ? null : only),
     'target-latency': query.get('target-latency'),
     quality: query.get('quality'),
+    language: query.get('language'),
+    dvr: query.get('dvr'),
     controls: query.get('controls'),
     servers: serversOf(query).join() || null,
     autoplay: query.get('autoplay') === '0' || (noWhep && noHls) ? null : '',

@@ -1,6 +1,6 @@
 // The overview page: the node's live streams and its publishing URLs.
 import { NodeError, messageOf, validName } from '../sdk/request.js';
-import { api, askToSignIn, isSigningIn, startSignIn } from './signin.js';
+import { api, askToSignIn, isSigningIn, noteOperator, startSignIn } from './signin.js';
 import { refreshThumbnails, thumbnailOf } from './thumbnails.js';
 import { treePicture } from './tree.js';
 import { Spark, bitrate, copy, element, find, lasted, milliseconds, number, showNote, showPill } from './ui.js';
@@ -382,6 +382,7 @@ async function refresh() {
   if (!document.hidden && !isSigningIn()) {
     try {
       const { streams } = /** @type {{streams: Stream[]}} */ (await api('/api/v1/streams'));
+      noteOperator();
       const live = streams.filter(({ state: phase }) => phase === 'live').length;
       show(streams.slice().sort((a, b) => a.name.localeCompare(b.name)));
       const withVideo = streams.filter(hasVideo).map(({ name }) => name);

@@ -1,8 +1,9 @@
 // The player page. `docs/play.md` lists its query parameters; `log=1` keeps every latency sample, for tests.
-import { playerAttributes, streamOfPage } from './address.js';
+import { playerAttributes, streamOfPage, tokenOfPage } from './address.js';
 import { keepScreenOn } from './awake.js';
 import { followClock } from './clock.js';
 import { Figures } from './figures.js';
+import { watchAsOperator } from './operator.js';
 import { copy, element, find } from './ui.js';
 
 /** @import { HeadwaterPlayer, PlayerError } from '../sdk/headwater.js' */
@@ -23,14 +24,17 @@ function addPlayer(protocol) {
   find('#players').append(player);
   find('#figures').append(card);
   player.addEventListener('state', () => keepScreenOn(players.some(({ element: one }) => one.state === 'playing')));
-  player.addEventListener('error', (event) =>
-    askForToken(/** @type {CustomEvent<PlayerError>} */ (/** @type {Event} */ (event)).detail),
-  );
+  player.addEventListener('error', ({ detail }) => findToken(player, detail));
   return { element: player, figures: new Figures(player, card) };
 }
 
-/** @param {PlayerError} error */
-function askForToken({ code }) {
+/**
+ * @param {HeadwaterPlayer} player
+ * @param {PlayerError} error
+ */
+async function findToken(player, { code }) {
+  if (code === 'token-required' && !player.token && (await watchAsOperator(player, stream))) return;
+  if (code === 'not-allowed' && !tokenOfPage()) tokenForm.hidden = false;
   if (!code.startsWith('token-')) return;
   tokenForm.hidden = false;
   tokenInput.focus();
@@ -86,7 +90,7 @@ embed.addEventListener('click', () =>
 const KEYS = { k: 'togglePlay', m: 'toggleMute', f: 'toggleFullscreen' };
 document.addEventListener('keydown', (event) => {
   const [action, [target]] = [KEYS[event.key.toLowerCase()], event.composedPath()];
-  if (!action || event.repeat || event.ctrlKey || event.metaKey || event.altKey) return;
+  if (!action || event.defaultPrevented || event.repeat || event.ctrlKey || event.metaKey || event.altKey) return;
   if (target instanceof Element && target.matches('input:not([type="range"]), select')) return;
   event.preventDefault();
   (players.find((one) => one.element === document.activeElement) ?? players[0]).element.ui[action]();

@@ -1,58 +1,30 @@
-// The publisher page: source, settings and preview. The WHIP client is in `publisher.js`.
-//
-// Query parameters: `source=camera|screen|pattern`, `camera=front|back`, `codec`, `width`,
-// `height`, `fps`, `bitrate`, `layers=1|2|3` (simulcast), `audio=0|1`, `clock=0|1` (the pattern's
-// barcode), `autostart=1`, `token=…` or `jwt=…`.
-import { validName } from '../sdk/request.js';
-import { Servers } from '../sdk/servers.js';
-import { streamOfPage } from './address.js';
-import { keepScreenOn } from './awake.js';
+// The publisher page: `<headwater-publisher>`, with the encoder's settings, a test pattern and statistics.
+// `docs/publish.md` lists its query parameters; `clock=0` leaves the pattern's barcode out.
+import { HeadwaterPublisher } from '/sdk/publisher.js';
+import { VIDEO_CODECS, sendableCodecs } from '../sdk/encodings.js';
+import { streamOfPage, tokenOfPage } from './address.js';
 import { followClock } from './clock.js';
 import { startPattern } from './pattern.js';
-import { Publisher, sendableCodecs } from './publisher.js';
-import { Spark, bitrate, find, lasted, milliseconds, number, showNote, showPill, showStats } from './ui.js';
+import { Spark, bitrate, find, lasted, milliseconds, number, showStats } from './ui.js';
 
-/** @import { PublisherPhase, SettingsFields, Source } from './types.js' */
-/** @import { Tone } from './ui.js' */
+/** @import { SettingsFields, Source } from './types.js' */
 
 const MEASURE_MS = 1000;
+/** @type {Partial<Record<string, string>>} */
+const LIMITS = { none: 'Nothing', cpu: 'CPU', bandwidth: 'Network', other: 'Other' };
+
 const stream = streamOfPage('publish');
 const query = new URLSearchParams(window.location.search);
 const form = find('#settings', HTMLFormElement);
 const fields = /** @type {SettingsFields} */ (form.elements);
-const startButton = find('#start', HTMLButtonElement);
-const stopButton = find('#stop', HTMLButtonElement);
-const preview = find('#preview', HTMLVideoElement);
-const note = find('#note');
 const spark = new Spark(find('#spark', SVGElement));
-/** @type {Record<PublisherPhase, [string, Tone]>} */
-const STATUS = {
-  idle: ['Off air', ''],
-  connecting: ['Connecting', 'busy'],
-  live: ['Live', 'bad'],
-  retrying: ['Reconnecting', 'busy'],
-  failed: ['Failed', 'bad'],
-};
-/** @type {Partial<Record<string, string>>} */
-const LIMITS = { none: 'Nothing', cpu: 'CPU', bandwidth: 'Network', other: 'Other' };
+const element = find('headwater-publisher', HeadwaterPublisher);
+const { publisher } = element;
 
 /** @type {Source | null} */
-let source = null;
-/** True during the permission prompt and while the devices start. */
-let opening = false;
-/**
- * The button that had the focus before the permission prompt.
- * @type {Element | null}
- */
-let focusedBefore = null;
-/** The current problem with the source, if any. */
-let sourceProblem = '';
+let pattern = null;
 /** @type {number | null} */
 let liveSince = null;
-// `?servers=` is ignored: a link must not send a user's camera elsewhere.
-const servers = new Servers(window.location.origin);
-const publisher = new Publisher(stream, show, servers);
-window.headwater = { page: 'publish', stream, publisher, start, stop };
 
 /**
  * Selects an option, adding it if it is not listed.
@@ -91,9 +63,10 @@ function applyQuery() {
   const rate = numberOf('bitrate', 50_000, 50_000_000);
   if (rate) choose(fields.bitrate, String(rate), bitrate(rate));
   fields.layers.value = String(numberOf('layers', 1, 3) ?? 1);
-  if (query.get('camera') === 'back') fields.facing.value = 'environment';
+  element.setAttribute('camera', query.get('camera') === 'back' ? 'environment' : 'user');
+  if (query.get('audio') === 'music') element.setAttribute('audio', 'music');
   if (query.get('audio') === '0') fields.audio.value = 'off';
-  const sendable = sendableCodecs(['H264', 'VP8', 'VP9', 'AV1']);
+  const sendable = sendableCodecs(VIDEO_CODECS);
   for (const option of fields.codec.options) {
     if (!sendable.includes(option.value)) option.disabled = true;
   }
@@ -101,144 +74,48 @@ function applyQuery() {
   fields.codec.value = sendable.includes(codec) ? codec : (sendable[0] ?? 'VP8');
 }
 
-function settings() {
-  const [width, height] = fields.size.value.split('x').map(Number);
-  return {
-    source: fields.source.value,
-    facing: fields.facing.value,
-    codec: fields.codec.value,
-    width,
-    height,
-    fps: Number(fields.fps.value),
-    bitrate: Number(fields.bitrate.value),
-    layers: Number(fields.layers.value),
-    audio: fields.audio.value === 'on',
-  };
-}
-
-/** @type {Partial<Record<string, string>>} */
-const CAPTURE_ERRORS = {
-  NotAllowedError: 'Permission was denied.',
-  NotFoundError: 'No camera or microphone was found. If you have no microphone, turn audio off.',
-  NotReadableError: 'The device is in use by another application.',
-  OverconstrainedError: 'The device does not support this resolution or frame rate.',
-};
-
-/**
- * Opens the chosen source.
- * @param {ReturnType<typeof settings>} settings
- * @returns {Promise<Source>}
- */
-async function open({ source: kind, facing, width, height, fps, audio }) {
-  if (kind === 'pattern') {
-    return startPattern({ width, height, fps, label: stream, withCode: query.get('clock') !== '0', withAudio: audio });
-  }
-  const devices = navigator.mediaDevices;
-  if (!devices) throw new Error('Camera and screen capture need HTTPS or localhost.');
-  /** @type {MediaTrackConstraints} */
-  const video = { width: { ideal: width }, height: { ideal: height }, frameRate: { ideal: fps } };
-  // Only a preference: most devices other than phones have one camera.
-  if (kind === 'camera') video.facingMode = { ideal: facing };
-  const media =
-    kind === 'screen' ? await devices.getDisplayMedia({ video, audio }) : await devices.getUserMedia({ video, audio });
-  const stopTracks = () => {
-    for (const track of media.getTracks()) track.stop();
-  };
-  return { stream: media, stop: stopTracks };
-}
-
-async function start() {
-  if (source || opening) return;
-  const chosen = settings();
-  showNote(note, '');
-  opening = true;
-  sourceProblem = '';
-  show();
-  try {
-    source = await open(chosen);
-  } catch (error) {
-    opening = false;
-    show();
-    const { name, message } = /** @type {Error} */ (error);
-    showNote(note, `Cannot open the source. ${CAPTURE_ERRORS[name] ?? message}`);
-    find('#figures').hidden = false;
-    return;
-  }
-  opening = false;
-  const opened = source;
-  preview.srcObject = opened.stream;
-  preview.play().catch(() => {});
-  // The browser's "Stop sharing" button, or an unplugged camera.
-  opened.stream.getVideoTracks()[0]?.addEventListener('ended', () => {
-    if (source === opened) stop();
-  });
-  // For example, a headset that is switched off.
-  opened.stream.getAudioTracks()[0]?.addEventListener('ended', () => {
-    if (source !== opened) return;
-    sourceProblem = 'The audio device was disconnected. Stop, then go live with another one.';
-    show();
-  });
-  // Cameras only: the track of a static shared screen is muted too.
-  if (chosen.source === 'camera') watchMuting(opened);
-  show();
-  await publisher.start(opened.stream, chosen);
-  if (publisher.phase === 'failed' && source === opened) closeSource();
-}
-
-/**
- * Reports when the system suspends a device, as a phone does during a call.
- * @param {Source} opened
- */
-function watchMuting(opened) {
-  const tracks = opened.stream.getTracks();
-  const report = () => {
-    if (source !== opened || tracks.some(({ readyState }) => readyState === 'ended')) return;
-    const kinds = tracks.filter(({ muted }) => muted).map(({ kind }) => kind);
-    sourceProblem = kinds.length ? `No ${kinds.join(' or ')}: the system has suspended the device.` : '';
-    show();
-  };
-  for (const track of tracks) {
-    track.addEventListener('mute', report);
-    track.addEventListener('unmute', report);
-  }
-}
-
-function closeSource() {
-  source?.stop();
-  source = null;
-  preview.srcObject = null;
-  spark.clear();
-  show();
-}
-
-function stop() {
+/** A preview that is open closes, since it has the old settings. */
+function applySettings() {
+  const { size, codec, fps, bitrate: rate, layers, audio, source } = fields;
+  const attributes = { resolution: size, codec, fps, bitrate: rate, layers };
+  for (const [name, { value }] of Object.entries(attributes)) element.setAttribute(name, value);
+  if (audio.value === 'off') element.setAttribute('microphone', 'none');
+  else element.removeAttribute('microphone');
+  // The pattern is drawn only while it is on air.
+  element.stream = source.value === 'pattern' ? new MediaStream() : null;
   publisher.stop();
-  closeSource();
 }
 
-function show() {
-  const { phase, message } = publisher;
-  showPill(find('#state'), ...STATUS[phase]);
-  showNote(note, message || (source ? sourceProblem : ''), phase === 'failed' ? 'bad' : 'warn');
-  if (phase !== 'live') liveSince = null;
-  else liveSince ??= Date.now();
-  find('#over').hidden = source !== null;
-  // Hide the stats when off air: on a phone they would push the settings off the screen.
-  find('#stats').hidden = source === null;
-  find('#figures').hidden = source === null && note.hidden;
-  find('#spark', SVGElement).toggleAttribute('hidden', phase !== 'live');
-  // Both buttons are disabled during the permission prompt, so neither has the focus.
-  const focused = focusedBefore ?? document.activeElement;
-  startButton.disabled = source !== null || opening;
-  stopButton.disabled = source === null;
-  // A disabled button loses the focus: pass it to the other one.
-  if (focused === startButton && startButton.disabled) stopButton.focus();
-  if (focused === stopButton && stopButton.disabled) startButton.focus();
-  if (focused === startButton && !startButton.disabled) startButton.focus();
-  focusedBefore = opening && focused === startButton ? startButton : null;
-  for (const field of [...form.querySelectorAll('input'), ...form.querySelectorAll('select')]) {
-    field.disabled = source !== null || opening || (noScreen && field.value === 'screen');
+/** What the element's button does. */
+async function start() {
+  if (publisher.running) return;
+  if (fields.source.value === 'pattern') {
+    const [width, height] = fields.size.value.split('x').map(Number);
+    const [fps, withCode, withAudio] = [
+      Number(fields.fps.value),
+      query.get('clock') !== '0',
+      fields.audio.value === 'on',
+    ];
+    pattern = startPattern({ width, height, fps, label: stream, withCode, withAudio });
+    element.stream = pattern.stream;
   }
+  // The element shows each failure.
+  if (fields.source.value === 'screen' && !publisher.sharingScreen) await publisher.shareScreen().catch(() => {});
+  if (fields.source.value !== 'screen' || publisher.sharingScreen) publisher.start();
+}
+
+function onState() {
+  const { state, running } = publisher;
+  liveSince = state === 'live' ? (liveSince ?? Date.now()) : null;
+  find('#figures').hidden = !running;
+  for (const field of [...form.querySelectorAll('input'), ...form.querySelectorAll('select')]) {
+    field.disabled = running || (noScreen && field.value === 'screen');
+  }
+  updateStats();
+  if (running) return;
+  pattern?.stop();
+  pattern = null;
+  spark.clear();
 }
 
 function updateStats() {
@@ -256,38 +133,33 @@ function updateStats() {
   ]);
 }
 
-async function measure() {
-  await publisher.measure().catch(console.error);
-  updateStats();
-  keepScreenOn(source !== null && !document.hidden);
-  if (publisher.phase === 'live') spark.add(publisher.stats.bitrate);
-  setTimeout(measure, MEASURE_MS);
-}
-
 document.title = `Publish ${stream} · Headwater`;
 find('#stream').textContent = stream;
 find('#watch', HTMLAnchorElement).href = `/play/${stream}`;
-form.addEventListener('submit', (event) => {
-  event.preventDefault();
-  start();
-});
-stopButton.addEventListener('click', stop);
-window.addEventListener('pagehide', () => publisher.stop());
+// `?servers=` is ignored: a link must not send a user's camera elsewhere.
+element.src = `${window.location.origin}/${stream}`;
+element.token = tokenOfPage();
+element.texts = {
+  'token-required': 'This stream needs a token: open it with a link that contains “?token=”.',
+  'token-expired': 'This link has expired. Ask for a new one.',
+};
+element.start = start;
+element.addEventListener('state', onState);
+form.addEventListener('change', applySettings);
 // An accidental navigation or reload would end the broadcast.
 window.addEventListener('beforeunload', (event) => {
-  if (source) event.preventDefault();
+  if (publisher.running) event.preventDefault();
 });
-const unsupported = window.RTCPeerConnection ? '' : 'WebRTC is missing or disabled in this browser.';
-if (!unsupported) applyQuery();
-show();
-measure();
+// For tests and for debugging in the console. `phase` is the state by its earlier names.
+Object.defineProperty(publisher, 'phase', { get: () => publisher.state.replace('reconnecting', 'retrying') });
+window.headwater = { page: 'publish', stream, publisher, start, stop: () => publisher.stop() };
+if (window.RTCPeerConnection) applyQuery();
+applySettings();
+onState();
+setInterval(() => {
+  updateStats();
+  if (publisher.state === 'live') spark.add(publisher.stats.bitrate);
+}, MEASURE_MS);
 followClock(window.location.origin);
-publisher.followCluster();
-if (unsupported || !validName(stream)) {
-  showNote(note, unsupported || 'That is not a valid stream name.');
-  find('#figures').hidden = false;
-  startButton.disabled = true;
-} else if (query.get('autostart') === '1' && settings().source === 'pattern') {
-  // A link must not put a user's camera on air; that needs a click.
-  start();
-}
+// A link must not put a user's camera on air; that needs a click.
+if (query.get('autostart') === '1' && fields.source.value === 'pattern') start();

@@ -1,4 +1,5 @@
-// The page that lists and plays recordings, through the browser's own HLS.
+// The page that lists and plays recordings.
+import { HeadwaterPlayer } from '/sdk/headwater.js';
 import { messageOf } from '../sdk/request.js';
 import { api, askToSignIn, startSignIn } from './signin.js';
 import { element, find, lasted, showNote, showPill } from './ui.js';
@@ -18,7 +19,7 @@ const LENGTHS = {
   'All of it': 0,
 };
 
-const video = find('video', HTMLVideoElement);
+const player = find('headwater-player', HeadwaterPlayer);
 const playing = find('#playing');
 
 /** @param {string} time */
@@ -47,12 +48,11 @@ function addressOf({ stream, id, playlist, download, preview }, extension, part)
 function play(recording, part) {
   find('#player').hidden = false;
   find('#player').scrollIntoView({ block: 'nearest' });
-  if (!video.canPlayType('application/vnd.apple.mpegurl')) {
-    showNote(playing, 'This browser does not play HLS by itself. Download the recording, or use Chrome or Safari.');
-    return;
-  }
   showNote(playing, `${recording.stream}, ${dateOf(part?.from ?? recording.start)}`, '');
-  Object.assign(video, { autoplay: true, src: addressOf(recording, 'm3u8', part) });
+  player.setAttribute('media-title', recording.stream);
+  player.src = addressOf(recording, 'm3u8', part);
+  player.play();
+  player.focus({ preventScroll: true });
 }
 
 /**
@@ -145,8 +145,5 @@ async function load() {
   }
 }
 
-video.addEventListener('error', () =>
-  showNote(playing, 'This browser cannot play this recording. Download it instead.'),
-);
 startSignIn(load);
 load();

@@ -39,7 +39,8 @@ export function addPlayer(attributes) {
 export function joinRoom(page) {
   const [stream, query] = [streamOfPage(`examples/${page}`), new URLSearchParams(window.location.search)];
   const attributes = playerAttributes(stream, query);
-  const player = addPlayer(attributes);
+  // A bidder must see what is being sold now.
+  const player = addPlayer({ ...attributes, ...(page === 'auction' && { dvr: '0' }) });
   const { src, token, servers } = attributes;
   const room = new Room({ src, token, servers: servers?.split(','), player, name: query.get('name') ?? guestName() });
   document.title = `${stream} · ${document.title}`;

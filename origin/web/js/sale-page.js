@@ -27,7 +27,7 @@ export function joinSale(page) {
   // The clerk sits within earshot of the microphone.
   if (page === 'clerk' && !query.has('muted')) query.set('muted', '1');
   const attributes = playerAttributes(stream, query);
-  const player = page === 'board' ? undefined : addPlayer({ ...attributes, src: null });
+  const player = page === 'board' ? undefined : addPlayer({ ...attributes, src: null, dvr: '0' });
   const { src, token, servers } = attributes;
   const name = query.get('name') ?? (page === 'sale' && !token ? guestName() : null);
   const room = new Room({ src, token, name, player, servers: servers?.split(','), immediate: IMMEDIATE });

@@ -1,9 +1,9 @@
 // The overview's sign-in. Credentials stay in this tab and are sent only in a header.
 import { NodeError, causeOf, hasStatus, isNodeClosed, json, request } from '../sdk/request.js';
 import { tokenOfPage } from './address.js';
+import { STORAGE_KEY, storedAuthorization } from './operator.js';
 import { find, showNote } from './ui.js';
 
-const STORAGE_KEY = 'headwater.authorization';
 /** Other characters are invalid in a header. */
 const TOKEN = /^[!-~]+$/;
 const BAD_TOKEN = 'That is not a token: it contains spaces or special characters.';
@@ -28,11 +28,12 @@ function remember(value) {
   }
 }
 
-function stored() {
+/** Notes that the API has answered, so that the player page may ask it for a token even without a sign-in. */
+export function noteOperator() {
   try {
-    return sessionStorage.getItem(STORAGE_KEY) ?? '';
+    sessionStorage.setItem(STORAGE_KEY, authorization);
   } catch {
-    return '';
+    // Storage is blocked: the player page asks for a token.
   }
 }
 
@@ -100,7 +101,7 @@ export function startSignIn(onSignIn) {
     for (const name of ['token', 'jwt']) url.searchParams.delete(name);
     window.history.replaceState(null, '', url);
   }
-  remember(given && TOKEN.test(given) ? `Bearer ${given}` : stored());
+  remember(given && TOKEN.test(given) ? `Bearer ${given}` : (storedAuthorization() ?? ''));
 
   form.addEventListener('submit', async (event) => {
     event.preventDefault();

@@ -65,38 +65,7 @@ export interface Tree {
 
 // The pages.
 
-export type PublisherPhase = 'idle' | 'connecting' | 'live' | 'retrying' | 'failed';
-
-/** All fields are absent while there is no connection, and null if unknown. */
-interface MediaStats {
-  bitrate?: number | null;
-  fps?: number | null;
-  width?: number | null;
-  height?: number | null;
-  codec?: string | null;
-  audioCodec?: string | null;
-  rttMs?: number | null;
-}
-
-export interface PublisherStats extends MediaStats {
-  encodeMs?: number | null;
-  keyframes?: number | null;
-  plis?: number | null;
-  limited?: RTCQualityLimitationReason | null;
-  lossPercent?: number | null;
-  framesSent?: number;
-}
-
-/** Video encoder settings. */
-export interface Encoding {
-  codec: string;
-  bitrate: number;
-  fps: number;
-  /** Number of simulcast layers. */
-  layers?: number;
-}
-
-/** An open camera, screen or test pattern. */
+/** A running test pattern. */
 export interface Source {
   stream: MediaStream;
   stop(): void;
@@ -104,7 +73,7 @@ export interface Source {
 
 /** The controls of the publisher page's form. */
 export type SettingsFields = HTMLFormControlsCollection & { source: RadioNodeList } & Record<
-    'facing' | 'codec' | 'size' | 'fps' | 'bitrate' | 'layers' | 'audio',
+    'codec' | 'size' | 'fps' | 'bitrate' | 'layers' | 'audio',
     HTMLSelectElement
   >;
 

@@ -1,28 +1,21 @@
 // Decides what follows a failed attempt to play: another protocol, another node, a wait, or the end.
-import { explain } from './errors.js';
+import { PlayerError, REFUSALS, explain } from './errors.js';
 import { HttpEngine } from './http.js';
 import { NativeEngine } from './native.js';
-import { DENIED, UNAVAILABLE, awaitsOwnSlot, hasStatus, retryDelay } from './request.js';
+import { DENIED, UNAVAILABLE, awaitsOwnSlot, hasStatus, messageOf, retryDelay } from './request.js';
 import { PROBE_MS, lives } from './servers.js';
 import { backOff } from './waiting.js';
 import { WebRtcEngine } from './webrtc.js';
 
-/** @import { PlayerError } from './errors.js' */
 /** @import { Route } from './route.js' */
 /** @import { Server } from './servers.js' */
 /** @import { PlayerOptions } from './types.js' */
 
 /** Failures of a protocol that another may not have. */
 const PROTOCOL_FAILURES = ['unsupported', 'media-unreachable', 'overloaded', 'bad-address'];
-const FINAL_FAILURES = [
-  'bad-address',
-  'kicked',
-  'no-licence',
-  'token-required',
-  'token-expired',
-  'token-invalid',
-  'not-allowed',
-];
+const FINAL_FAILURES = ['bad-address', 'kicked', 'no-licence', ...REFUSALS];
+/** Nothing else can play a recording. */
+const FINAL_FOR_RECORDINGS = [...FINAL_FAILURES, 'no-recording', 'unsupported'];
 /** Poll interval while a stream is not live. */
 const NOT_LIVE_RETRY_MS = 1000;
 /** Waits for a full node before another protocol is tried: a crowd that joins at once fills it for only seconds. */
@@ -110,6 +103,27 @@ export class Attempts {
     if (await this.#isProtocolFailure(error, server)) return this.#nextProtocol(error, later);
     error.fatal = FINAL_FAILURES.includes(error.code);
     return later;
+  }
+
+  /**
+   * The same for an attempt to play an archive, which leaves the choice of the live protocol alone.
+   * @param {Pick<Attempt, 'error' | 'hasPlayed'>} attempt
+   * @returns {Decision}
+   */
+  afterArchive({ error: cause, hasPlayed }) {
+    this.#failures = hasPlayed ? 0 : this.#failures + 1;
+    // A new start gets a new pass, or else the real reason.
+    if (hasPlayed) return { error: null, delayMs: hasStatus(cause, ...DENIED) ? 0 : backOff(1) };
+    const delayMs = retryDelay(this.#failures - 1, cause);
+    if (this.#hasEverPlayed && awaitsOwnSlot(cause, this.#failures)) return { error: null, delayMs };
+    const error = hasStatus(cause, 404, 500) ? new PlayerError('no-recording', messageOf(cause)) : explain(cause);
+    error.fatal = FINAL_FOR_RECORDINGS.includes(error.code);
+    return { error, delayMs };
+  }
+
+  /** Notes an attempt that the viewer has ended, by seeking or by choosing a language. */
+  afterChoice() {
+    [this.#failures, this.#hasEverPlayed, this.isWaiting] = [0, true, false];
   }
 
   /**

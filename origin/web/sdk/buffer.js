@@ -8,7 +8,31 @@ import { nextEvent } from './waiting.js';
 const KEPT_SECONDS = 45;
 const EVICTION_STEP_SECONDS = 10;
 
-/** @param {Rendition} rendition */
+/** @typedef {Pick<Rendition, 'codec' | 'height'>} Format */
+
+/** iPhones have only the managed one. */
+export const mediaSourceClass = () => globalThis.MediaSource ?? globalThis.ManagedMediaSource;
+
+/**
+ * Gives `video` a new media source.
+ * @param {HTMLVideoElement} video
+ * @param {AbortSignal} signal
+ */
+export function openMediaSource(video, signal) {
+  const source = new (mediaSourceClass())();
+  const url = URL.createObjectURL(source);
+  // A managed media source opens only without AirPlay.
+  if (!globalThis.MediaSource) video.disableRemotePlayback = true;
+  video.src = url;
+  return { source, opened: nextEvent(source, ['sourceopen'], signal).finally(() => URL.revokeObjectURL(url)) };
+}
+
+/** @param {HTMLVideoElement} video */
+export function rangesOf({ buffered }) {
+  return Array.from({ length: buffered.length }, (_, at) => ({ start: buffered.start(at), end: buffered.end(at) }));
+}
+
+/** @param {Format} format */
 export const mimeTypeOf = ({ codec, height }) => `${height > 0 ? 'video' : 'audio'}/mp4; codecs="${codec}"`;
 
 /** The stream has changed in a way that needs a new media source. */
@@ -23,7 +47,7 @@ export class TrackBuffer {
 
   /**
    * @param {MediaSource} source
-   * @param {Rendition} rendition
+   * @param {Format} rendition
    */
   constructor(source, rendition) {
     this.#mimeType = mimeTypeOf(rendition);
@@ -32,7 +56,7 @@ export class TrackBuffer {
 
   /**
    * Prepares for the media of an init section.
-   * @param {Rendition} rendition
+   * @param {Format} rendition
    * @param {Uint8Array<ArrayBuffer>} init
    * @param {AbortSignal} signal
    */
@@ -57,8 +81,10 @@ export class TrackBuffer {
   /**
    * @param {Uint8Array<ArrayBuffer>} bytes
    * @param {AbortSignal} signal
+   * @param {number} offset seconds to add to its times
    */
-  async append(bytes, signal) {
+  async append(bytes, signal, offset = 0) {
+    if (offset !== this.#buffer.timestampOffset) this.#buffer.timestampOffset = offset;
     this.#buffer.appendBuffer(bytes);
     await this.#updated(signal);
     const { buffered } = this.#buffer;

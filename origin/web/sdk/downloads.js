@@ -1,6 +1,7 @@
 // Fetches a stream's playlists and media from the player's node, with failover.
+import { Pass } from './pass.js';
 import { parsePlaylist } from './playlist.js';
-import { NodeError } from './request.js';
+import { readBody } from './request.js';
 import { firstOf } from './waiting.js';
 
 /** @import { Adaptation } from './adaptation.js' */
@@ -16,6 +17,7 @@ export class Downloads {
   bytes = 0;
   #context;
   #adaptation;
+  #pass = new Pass();
   #timeoutMs = DOWNLOAD_TIMEOUT_MIN_MS;
 
   /**
@@ -28,13 +30,21 @@ export class Downloads {
   }
 
   /**
+   * Gets a new pass with each fresh token.
+   * @param {AbortSignal} signal
+   */
+  followToken(signal) {
+    this.#pass.follow(this.#context.token, async () => (await this.multivariant(null, signal)).text, signal);
+  }
+
+  /**
    * The multivariant playlist. Below a pass if there is one: a new pass would count towards `max_sessions`.
    * @param {Rendition | null} known
    * @param {AbortSignal} signal
    */
   async multivariant(known, signal) {
     const [pass = ''] = /^-\/~[^/]+\//.exec(known?.folder ?? '') ?? [];
-    const { token } = this.#context.options;
+    const token = this.#context.token.value;
     const query = known ? {} : { CMCD: this.#context.cmcd({ ot: 'm' }) };
     const bytes = await this.#get(`${pass}index.m3u8`, { ...query, ...(token && !pass && { token }) }, signal);
     return { text: new TextDecoder().decode(bytes), pass };
@@ -81,19 +91,12 @@ export class Downloads {
     const search = Object.entries(query)
       .map(([key, value]) => `${key}=${encodeURIComponent(value ?? '')}`)
       .join('&');
-    const response = await route.request(`/hls/${stream}/${path}${search && `?${search}`}`, {
+    const response = await route.request(`/hls/${stream}/${this.#pass.apply(path)}${search && `?${search}`}`, {
       signal: firstOf([signal, AbortSignal.timeout(this.#timeoutMs)]),
     });
     const done = route.trackRequest();
-    try {
-      return isMeasured && response.body
-        ? await this.#measured(response.body)
-        : new Uint8Array(await response.arrayBuffer());
-    } catch {
-      throw new NodeError(0, 'unreachable', 'The response was cut off.', null);
-    } finally {
-      done();
-    }
+    const { body } = response;
+    return readBody(response, isMeasured && body ? () => this.#measured(body) : undefined).finally(done);
   }
 
   /** @param {ReadableStream<Uint8Array>} body */

@@ -1,20 +1,22 @@
 // `<headwater-player>`: a player with its controls, configured by attributes.
 import { Controls } from './controls.js';
+import { ElementBase, adoptProperties, forwardEvents } from './dom.js';
+import { leaveMediaSession, showInMediaSession } from './media-session.js';
 import { Player } from './player.js';
 import { parseDuration } from './source.js';
 
-/** @import { PlayerOptions } from './types.js' */
+/** @import { PlayerTexts } from './texts.js' */
+/** @import { Listens, PlayerEvents, PlayerOptions, TokenSource } from './types.js' */
 
-const EVENTS = ['state', 'latency', 'quality', 'error', 'ad', 'report'];
+const EVENTS = ['state', 'latency', 'quality', 'time', 'language', 'error', 'ad', 'report'];
 /** Attributes whose change needs a new player. */
-const RESTARTING = ['src', 'protocol', 'target-latency', 'servers', 'cmcd'];
-const SETTERS = /** @type {const} */ (['src', 'token', 'quality', 'muted', 'controls', 'drm']);
+const RESTARTING = ['src', 'protocol', 'target-latency', 'servers', 'cmcd', 'dvr'];
+const SETTERS = ['src', 'token', 'quality', 'language', 'poster', 'muted', 'controls', 'drm', 'texts'];
 
-/** Without `HTMLElement`, as in server-side rendering, the module must still load. */
-const ElementBase = globalThis.HTMLElement ?? class {};
+const PlayerElementBase = /** @type {new () => Listens<PlayerEvents> & HTMLElement} */ (ElementBase);
 
-export class HeadwaterPlayer extends ElementBase {
-  static observedAttributes = [...RESTARTING, 'token', 'quality', 'muted'];
+export class HeadwaterPlayer extends PlayerElementBase {
+  static observedAttributes = [...RESTARTING, 'token', 'quality', 'language', 'poster', 'muted'];
 
   ui = new Controls(this);
   /** @type {Player | null} */
@@ -23,6 +25,13 @@ export class HeadwaterPlayer extends ElementBase {
   #isStale = true;
   /** @type {PlayerOptions['drm']} */
   #drm;
+  /** @type {TokenSource} */
+  #tokenFunction = null;
+  /**
+   * The newest request for the thumbnail's address.
+   * @type {Promise<string | null> | null}
+   */
+  #thumbnail = null;
 
   get video() {
     return this.ui.video;
@@ -56,12 +65,63 @@ export class HeadwaterPlayer extends ElementBase {
     this.setAttribute('src', src);
   }
 
+  get live() {
+    return this.player?.live ?? true;
+  }
+
+  get seekable() {
+    return this.player?.seekable ?? null;
+  }
+
+  get position() {
+    return this.player?.position ?? null;
+  }
+
+  get languages() {
+    return this.player?.languages ?? [];
+  }
+
+  /** @returns {string | null} */
+  get language() {
+    return this.player?.language ?? this.getAttribute('language');
+  }
+
+  set language(language) {
+    this.setAttribute('language', language ?? '');
+  }
+
+  /** An image's address, or `none`. By default a player that does not start by itself shows the thumbnail. */
+  get poster() {
+    return this.getAttribute('poster') ?? '';
+  }
+
+  set poster(poster) {
+    this.setAttribute('poster', poster ?? '');
+  }
+
+  /** @returns {Partial<PlayerTexts>} */
+  get texts() {
+    return this.ui.texts;
+  }
+
+  set texts(texts) {
+    this.ui.texts = texts ?? {};
+  }
+
+  /** @returns {TokenSource} */
   get token() {
-    return this.getAttribute('token') ?? '';
+    return this.#tokenFunction ?? this.getAttribute('token') ?? '';
   }
 
   set token(token) {
-    this.setAttribute('token', token ?? '');
+    if (typeof token !== 'function') {
+      this.setAttribute('token', token ?? '');
+      return;
+    }
+    const isFirst = !this.#tokenFunction;
+    this.#tokenFunction = token;
+    if (this.player) this.player.token = token;
+    if (isFirst) this.#showPoster();
   }
 
   get quality() {
@@ -107,13 +167,18 @@ export class HeadwaterPlayer extends ElementBase {
     this.player?.pause();
   }
 
+  /** @param {number | Date | string} time a capture time, like `mediaTime` */
+  seek(time) {
+    this.#update();
+    this.player?.seek(time);
+  }
+
+  goLive() {
+    this.player?.goLive();
+  }
+
   connectedCallback() {
-    // Values that a page has set before this module was loaded would hide the setters.
-    for (const name of SETTERS.filter((one) => Object.hasOwn(this, one))) {
-      const value = this[name];
-      Reflect.deleteProperty(this, name);
-      Reflect.set(this, name, value);
-    }
+    adoptProperties(this, SETTERS);
     this.#scheduleUpdate();
   }
 
@@ -127,8 +192,11 @@ export class HeadwaterPlayer extends ElementBase {
    * @param {string | null} value
    */
   attributeChangedCallback(name, before, value) {
+    if (name === 'token') this.#tokenFunction = null;
+    if (name === 'token' || name === 'poster') queueMicrotask(() => this.#showPoster());
     if (name === 'muted') this.muted = value !== null;
     else if (name === 'quality' && this.player) this.player.quality = this.quality;
+    else if (name === 'language' && this.player) this.player.language = value || null;
     else if (name === 'token' && this.player) this.player.token = value || null;
     if (!RESTARTING.includes(name) || before === value) return;
     this.#isStale = true;
@@ -150,6 +218,7 @@ export class HeadwaterPlayer extends ElementBase {
     const wasRunning = this.player?.running;
     this.player?.stop();
     this.player = null;
+    this.video.removeAttribute('poster');
     this.#isStale = !this.isConnected;
     if (!this.isConnected || !this.hasAttribute('src')) return;
     const protocol = this.getAttribute('protocol');
@@ -159,18 +228,47 @@ export class HeadwaterPlayer extends ElementBase {
       protocol: protocol === 'webrtc' || protocol === 'http' ? protocol : 'auto',
       targetLatency: parseDuration(this.getAttribute('target-latency')),
       quality: this.quality,
+      language: this.getAttribute('language'),
+      dvr: parseDuration(this.getAttribute('dvr')),
       servers: this.getAttribute('servers')?.split(/[\s,]+/) ?? [],
       cmcd: this.hasAttribute('cmcd'),
       drm: this.#drm,
     });
     this.player = player;
     this.ui.attach(player);
-    for (const type of EVENTS) {
-      player.addEventListener(type, (event) => {
-        this.dispatchEvent(new CustomEvent(type, { detail: /** @type {CustomEvent} */ (event).detail }));
-      });
-    }
+    forwardEvents(player, this, EVENTS);
+    for (const type of ['state', 'time']) player.addEventListener(type, () => this.#showInMediaSession(player));
+    player.addEventListener('state', () => this.#showPoster());
     if (wasRunning || this.hasAttribute('autoplay')) player.play();
+    this.#showPoster();
+  }
+
+  /** @param {Player} player */
+  #showInMediaSession(player) {
+    if (player.state === 'idle' || this.getAttribute('media-session') === 'none') {
+      leaveMediaSession(player);
+      return;
+    }
+    const title = this.getAttribute('media-title') ?? document.title;
+    const poster = this.poster === 'none' ? '' : this.poster;
+    showInMediaSession(player, { title, poster, skip: (seconds) => this.ui.skip(seconds) });
+  }
+
+  /** Shown until the first frame. The thumbnail would only delay a player that is starting. */
+  async #showPoster() {
+    const { player, poster, video } = this;
+    const hasPlayed = () => typeof player?.stats.startupMs === 'number';
+    const isWaiting = ['idle', 'paused'].includes(this.state);
+    if (hasPlayed() || poster === 'none') video.removeAttribute('poster');
+    else if (poster) video.poster = poster;
+    else if (isWaiting && player) {
+      const asking = player.thumbnail();
+      this.#thumbnail = asking;
+      const thumbnail = await asking;
+      if (asking !== this.#thumbnail || player !== this.player || this.poster || hasPlayed()) return;
+      if (thumbnail) video.poster = thumbnail;
+      else video.removeAttribute('poster');
+    }
   }
 }
 

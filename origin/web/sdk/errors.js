@@ -1,12 +1,13 @@
 // What can go wrong for a viewer: a stable code, and a message for the screen.
 import { DENIED, NodeError, detailOf, hasStatus, isNodeClosed, messageOf } from './request.js';
 
-const MESSAGES = {
+export const MESSAGES = {
   'bad-address': 'There is no stream at this address.',
   'insecure-source': 'This page is secure (https), so it cannot play a stream from an http address.',
   'token-required': 'This stream needs a token.',
   'token-expired': 'Your access to this stream has expired.',
   'token-invalid': 'This token is not valid.',
+  'no-token': 'This page could not get a token. Retrying',
   'not-allowed': 'You may not watch this stream.',
   'payment-required': 'This stream needs a ticket.',
   'no-licence': 'This stream is protected, and this browser got no licence for it.',
@@ -14,6 +15,8 @@ const MESSAGES = {
   unsupported: 'This browser cannot play this stream.',
   'not-live': 'Waiting for the stream to start',
   'stream-ended': 'The stream has ended',
+  'no-recording': 'This recording is not available.',
+  'no-rewind': 'This stream cannot be rewound now.',
   unreachable: 'The server cannot be reached. Retrying',
   'media-unreachable': 'The server answers, but no media gets through to its WebRTC port. Retrying',
   overloaded: 'The server is busy. Retrying',
@@ -48,11 +51,11 @@ export class PlayerError extends Error {
   }
 }
 
-/**
- * @param {NodeError} error
- * @returns {ErrorCode}
- */
-function refusalCode(error) {
+/** The codes of refusals that another token may overcome. */
+export const REFUSALS = ['token-required', 'token-expired', 'token-invalid', 'not-allowed'];
+
+/** @param {NodeError} error */
+export function refusalCode(error) {
   if (error.slug === 'token-invalid') return detailOf(error).includes('expired') ? 'token-expired' : 'token-invalid';
   return error.status === 401 && !isNodeClosed(error) ? 'token-required' : 'not-allowed';
 }

@@ -4,5 +4,6 @@ import { HeadwaterPlayer } from './element.js';
 import { PlayerError } from './errors.js';
 import { Player } from './player.js';
 import { Room } from './room.js';
+import { PLAYER_TEXTS } from './texts.js';
 
-export { HeadwaterPlayer, Player, PlayerError, Room };
+export { HeadwaterPlayer, PLAYER_TEXTS, Player, PlayerError, Room };

@@ -1,15 +1,16 @@
 // Plays CMAF over HTTP through Media Source Extensions, and steers the playhead.
 import { Adaptation } from './adaptation.js';
-import { StreamChanged, TrackBuffer, mimeTypeOf } from './buffer.js';
+import { StreamChanged, TrackBuffer, mediaSourceClass, mimeTypeOf, openMediaSource, rangesOf } from './buffer.js';
 import { Downloads } from './downloads.js';
 import { PlayerError } from './errors.js';
+import { inLanguage } from './language.js';
 import { Licences } from './licences.js';
 import { parseMultivariant } from './playlist.js';
 import { messageOf } from './request.js';
 import { bestWithin } from './source.js';
 import { Steering } from './steering.js';
 import { Track } from './track.js';
-import { nextEvent, pause } from './waiting.js';
+import { pause } from './waiting.js';
 
 /** @import { Playlist, Rendition } from './playlist.js' */
 /** @import { Engine, EngineContext, Measurement } from './types.js' */
@@ -26,9 +27,6 @@ const SLOW_START_MS = 700;
 const RENDITION_RETRY_MS = 30_000;
 /** How long the start waits for the target latency, once the playlists are there. */
 const STATUS_WAIT_MS = 300;
-
-/** iPhones have only the managed one. */
-const mediaSourceClass = () => globalThis.MediaSource ?? globalThis.ManagedMediaSource;
 
 /** @implements {Engine} */
 export class HttpEngine {
@@ -115,12 +113,8 @@ export class HttpEngine {
   /** @param {AbortSignal} signal */
   async #start(signal) {
     const { video, status } = this.#context;
-    const source = new (mediaSourceClass())();
-    const url = URL.createObjectURL(source);
-    // A managed media source opens only without AirPlay.
-    if (!globalThis.MediaSource) video.disableRemotePlayback = true;
-    video.src = url;
-    const opened = nextEvent(source, ['sourceopen'], signal).finally(() => URL.revokeObjectURL(url));
+    const { source, opened } = openMediaSource(video, signal);
+    this.#downloads.followToken(signal);
     const audio = await this.#listRenditions(signal);
     const first = this.#ladder.length > 0 ? this.#adaptation.choose(this.#allowed(), null, performance.now()) : null;
     const loading = [first, audio]
@@ -176,7 +170,7 @@ export class HttpEngine {
       throw new PlayerError('unsupported', `it lacks ${[...listed.video, ...listed.audio].map(({ codec }) => codec)}`);
     }
     this.#ladder = video;
-    return audio.at(0) ?? null;
+    return inLanguage(audio, this.#context.options.language);
   }
 
   /**
@@ -227,14 +221,11 @@ export class HttpEngine {
     this.#steer();
   }
 
-  #ranges() {
-    const { buffered } = this.#context.video;
-    return Array.from({ length: buffered.length }, (_, at) => ({ start: buffered.start(at), end: buffered.end(at) }));
-  }
-
   #aheadSeconds() {
     const { currentTime } = this.#context.video;
-    const range = this.#ranges().find(({ start, end }) => start <= currentTime + 0.001 && currentTime < end);
+    const range = rangesOf(this.#context.video).find(
+      ({ start, end }) => start <= currentTime + 0.001 && currentTime < end,
+    );
     return range ? range.end - currentTime : 0;
   }
 
@@ -250,7 +241,7 @@ export class HttpEngine {
    * @param {number} latestWall the capture time that the target latency allows
    */
   #rangeAfterHole(latestWall) {
-    const range = this.#ranges().at(-1);
+    const range = rangesOf(this.#context.video).at(-1);
     if (!range || !this.#isPlaced || !this.#isStarved()) return null;
     const isEnough = range.end - range.start >= Math.max(START_SECONDS, (1.5 * this.#partMs) / 1000);
     const wall = this.#tracks[0].timeline.wallOf(range.start) ?? Infinity;
@@ -266,7 +257,7 @@ export class HttpEngine {
     const wanted = this.#tracks[0].timeline.timeOf(now - Math.max(lowest, target));
     const range =
       this.#rangeAfterHole(now - target) ??
-      this.#ranges()
+      rangesOf(this.#context.video)
         .filter(({ start }) => wanted !== null && start <= wanted)
         .at(-1);
     if (wanted === null || !range || (video.paused && this.#isPlaced)) return;

@@ -92,10 +92,10 @@ export class Licences {
    * @param {ArrayBuffer} body
    */
   async #renew(session, { url, headers }, body) {
-    const { route, stream, options } = this.#context;
+    const { route, stream, token } = this.#context;
     for (let tries = 1; ; tries += 1) {
       try {
-        const address = url ?? withQuery(`${route.server.url}/drm/clearkey`, { stream, token: options.token });
+        const address = url ?? withQuery(`${route.server.url}/drm/clearkey`, { stream, token: token.value });
         await session.update(await (await request(address, { method: 'POST', headers, body })).arrayBuffer());
         return;
       } catch (error) {

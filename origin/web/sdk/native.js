@@ -27,12 +27,8 @@ export class NativeEngine {
 
   /** @param {AbortSignal} signal */
   async play(signal) {
-    const {
-      video,
-      route,
-      stream,
-      options: { token },
-    } = this.#context;
+    const { video, route, stream } = this.#context;
+    const token = this.#context.token.value;
     const path = `/hls/${stream}/index.m3u8`;
     // The element would not say why it fails.
     await route.request(token ? `${path}?${new URLSearchParams({ token })}` : path, { signal });

@@ -1,39 +1,41 @@
 // The player: runs one engine after another on a video element, and reports its state.
 import { Attempts } from './attempts.js';
-import { cmcdState, formatCmcd } from './cmcd.js';
-import { PlayerError, explain } from './errors.js';
+import { formatCmcd } from './cmcd.js';
+import { PlayerError, REFUSALS, explain } from './errors.js';
 import { Hold } from './hold.js';
 import { Interstitials } from './interstitials.js';
+import { matchLanguage } from './language.js';
 import { Lateness } from './lateness.js';
-import { DENIED, hasStatus } from './request.js';
+import { DENIED, hasStatus, withQuery } from './request.js';
 import { Route } from './route.js';
-import { Servers, baseOf } from './servers.js';
+import { PROBE_MS, Servers, baseOf, lives } from './servers.js';
 import { Slate } from './slate.js';
-import { parseSource, randomId } from './source.js';
+import { parseSource } from './source.js';
 import { StreamStatus } from './status.js';
+import { Tally } from './tally.js';
+import { STATE_MESSAGES } from './texts.js';
+import { DVR_DEFAULT_MS, Timeshift } from './timeshift.js';
+import { Token } from './token.js';
 import { aborted, firstOf, pause } from './waiting.js';
 
-/** @import { Engine, EngineContext, MediaStats, PlayerOptions, PlayerState, PlayerStats, Quality } from './types.js' */
+/** @import { Emitter, Engine, EngineContext, MediaStats, PlayerEvents, PlayerOptions } from './types.js' */
+/** @import { PlayerState, PlayerStats, Quality, TokenSource } from './types.js' */
+
+export { PlayerError };
 
 const MEASURE_MS = 500;
-const REPORT_MS = 60_000;
 /** Devices with a larger error of their clock get a notice. */
 const WRONG_CLOCK_MS = 300_000;
 /** The node may end a preview this much earlier than the player expects: it counts in whole seconds. */
 const PREVIEW_MARGIN_MS = 1500;
 const PAYMENT_POLL_MS = 2000;
+/** After so many failures to play a live stream's past, the player returns to live. */
+const REWIND_TRIES = 4;
 
-/** @type {Partial<Record<PlayerState, string>>} */
-const STATE_MESSAGES = {
-  connecting: 'Connecting',
-  reconnecting: 'Reconnecting',
-  buffering: 'Buffering',
-  paused: 'Paused',
-  away: 'The stream is interrupted',
-};
+const PlayerBase = /** @type {new () => Emitter<PlayerEvents>} */ (EventTarget);
 
-/** Events: `state`, `latency`, `quality`, `error`, `ad` and `report`, each with its `detail`. */
-export class Player extends EventTarget {
+/** Plays a stream, a recording or a clip on a video element. */
+export class Player extends PlayerBase {
   /** @type {PlayerState} */
   state = 'idle';
   /** What to tell the viewer about the state. */
@@ -56,6 +58,14 @@ export class Player extends EventTarget {
   /** @type {Route | null} */
   route = null;
   #options;
+  #token;
+  #timeshift;
+  /** Ends the current attempt, or the wait for the next, because the viewer has chosen another time or language. */
+  #choice = new AbortController();
+  /** Whether the viewer has paused a recording or the past, which stay loaded. */
+  #isHeld = false;
+  /** The languages in the last `language` event. */
+  #announced = '';
   #hold;
   #slate;
   /** @type {Interstitials | null} */
@@ -69,8 +79,7 @@ export class Player extends EventTarget {
   #hasPlayed = false;
   /** @type {MediaStats} */
   #mediaStats = {};
-  #counts = { startupMs: /** @type {number | null} */ (null), stalls: 0, reconnects: 0 };
-  #startedAt = 0;
+  #tally = new Tally();
   /** @type {number | null} */
   #mediaTime = null;
   /** WebKit without compositing has `requestVideoFrameCallback`, but never calls back. */
@@ -78,14 +87,8 @@ export class Player extends EventTarget {
   /** @type {number[]} */
   #latencies = [];
   #lateness = new Lateness();
-  /** Since when the video has stood, and for how long before. */
-  #rebuffering = { since: /** @type {number | null} */ (null), milliseconds: 0 };
-  /** Whether the node is still to be told the start-up time. A wait for the stream is no part of one. */
-  #owesStartup = false;
   /** The codes of the notices given in this run. */
   #noticed = new Set();
-  #session = '';
-  #reportedAt = 0;
 
   /**
    * @param {HTMLVideoElement} video
@@ -96,7 +99,16 @@ export class Player extends EventTarget {
     this.video = video;
     video.playsInline = true;
     this.#options = { ...options };
-    this.#status = new StreamStatus(this.#options);
+    this.#token = new Token(options.token);
+    this.#status = new StreamStatus(this.#options, this.#token);
+    this.#timeshift = new Timeshift(this.#status);
+    try {
+      const { token, selection, dvrMs } = parseSource(options.src);
+      if (!options.token) this.#token.replace(token);
+      Object.assign(this.#timeshift, { selection, windowMs: options.dvr ?? dvrMs ?? DVR_DEFAULT_MS });
+    } catch {
+      // `play` reports it.
+    }
     this.#hold = new Hold(video);
     this.#slate = new Slate(video);
   }
@@ -117,6 +129,45 @@ export class Player extends EventTarget {
     return (hasNoFrames && this.#hasPlayed ? this.#engine?.captureTime(null) : null) ?? this.#mediaTime;
   }
 
+  /** Whether `src` is a recording or a clip. */
+  get recorded() {
+    return this.#timeshift.selection !== null;
+  }
+
+  /** False for a recording, and while the viewer has gone back. */
+  get live() {
+    return this.#timeshift.isLive;
+  }
+
+  /** The capture times that `seek` reaches; null if there are none, or until they are known. */
+  get seekable() {
+    return this.#timeshift.range;
+  }
+
+  /** Like `mediaTime`, but a seek changes it at once. */
+  get position() {
+    return this.#timeshift.position ?? this.mediaTime;
+  }
+
+  /** The audio languages to choose from. */
+  get languages() {
+    if (this.#engine?.name === 'native') return [];
+    return this.#timeshift.languages ?? (this.recorded ? [] : this.#status.languages);
+  }
+
+  /** The audio language. One that the stream lacks is remembered, and its default plays. */
+  get language() {
+    const [{ languages }, wanted] = [this, this.#options.language];
+    return matchLanguage(languages, wanted) ?? languages.at(0) ?? wanted ?? null;
+  }
+
+  set language(language) {
+    const before = this.language;
+    this.#options.language = language;
+    if (this.language !== before) this.#choice.abort();
+    this.#emitLanguage();
+  }
+
   /** The stream's clock, in milliseconds since 1970. */
   get time() {
     return this.#status.time();
@@ -127,7 +178,7 @@ export class Player extends EventTarget {
     const { videoWidth, videoHeight } = this.video;
     return {
       ...this.#mediaStats,
-      ...this.#counts,
+      ...this.#tally.counts,
       protocol: this.#engine?.name ?? null,
       node: this.route?.server.name ?? null,
       width: videoWidth || null,
@@ -148,30 +199,65 @@ export class Player extends EventTarget {
     this.#emitQuality();
   }
 
+  /** @returns {string | null} */
   get token() {
-    return this.#options.token ?? null;
+    return this.#token.value;
   }
 
-  /** Used from the next connection on. A player that was refused starts again. */
+  /**
+   * A fresh one of the same subject prolongs the session. A player that was refused starts again.
+   * @param {TokenSource} token
+   */
   set token(token) {
-    this.#options.token = token;
-    if (this.state === 'failed') this.play();
+    if (this.#token.replace(token) && this.state === 'failed') this.play();
   }
 
-  /** Starts, or resumes after a pause. */
+  /** The address of a live stream's newest keyframe; null for a recording, and if `src` or the token is faulty. */
+  async thumbnail() {
+    try {
+      const { base, stream } = parseSource(this.#options.src);
+      if (this.recorded) return null;
+      return withQuery(`${base}/api/v1/streams/${stream}/-/thumbnail.jpg`, { token: await this.#token.once() });
+    } catch {
+      // `play` reports it.
+      return null;
+    }
+  }
+
+  /**
+   * Goes to the nearest time in `seekable`. The last seconds of a live stream mean live.
+   * @param {number | Date | string} time a capture time, like `mediaTime`
+   */
+  seek(time) {
+    const wanted = typeof time === 'number' ? time : new Date(time ?? NaN).getTime();
+    if (Number.isNaN(wanted)) throw new TypeError(`“${time}” is not a time`);
+    const wasLive = this.live;
+    this.#timeshift.moveTo(wanted);
+    const { position } = this.#timeshift;
+    if (this.live) this.#isHeld = false;
+    if (!(wasLive && this.live) && (position === null || !this.#engine?.seek?.(position))) this.#choice.abort();
+    if (this.state === 'ended' && this.recorded) this.#resume();
+    if (this.state === 'paused' && !this.#isHeld) this.play();
+    this.#emitTime();
+  }
+
+  /** Returns to live, by the protocol that played before. */
+  goLive() {
+    if (!this.recorded) this.seek(Infinity);
+  }
+
+  /** Starts, or resumes after a pause. A recording that has ended starts again. */
   play() {
+    this.#isHeld = false;
     if (this.#run) {
-      this.#resume();
+      if (this.recorded && this.state === 'ended') this.seek(0);
+      else this.#resume();
       return;
     }
     const run = new AbortController();
     this.#run = run;
     this.error = null;
-    this.#counts = { startupMs: null, stalls: 0, reconnects: 0 };
-    this.#rebuffering = { since: null, milliseconds: 0 };
-    this.#owesStartup = true;
-    this.#startedAt = this.#reportedAt = performance.now();
-    this.#session = randomId();
+    this.#tally = new Tally();
     this.#setState('connecting');
     this.#playUntil(run.signal).catch((cause) => {
       if (run.signal.aborted) return;
@@ -181,8 +267,18 @@ export class Player extends EventTarget {
     });
   }
 
-  /** Disconnects, and keeps the last frame on screen. */
+  /** Keeps the last frame on screen. A live stream is disconnected, and resumes live. */
   pause() {
+    if (this.live || !this.#run) {
+      this.#suspend();
+      return;
+    }
+    this.#isHeld = true;
+    this.video.pause();
+    this.#setState('paused');
+  }
+
+  #suspend() {
     this.#hold.take();
     this.#end();
     this.#setState('paused');
@@ -192,7 +288,7 @@ export class Player extends EventTarget {
   stop() {
     this.#end();
     this.#hold.drop();
-    this.#mediaTime = null;
+    this.#mediaTime = this.#timeshift.position = null;
     this.#setState('idle');
   }
 
@@ -212,6 +308,8 @@ export class Player extends EventTarget {
     run?.abort();
     this.route?.stop();
     this.#closeEngine();
+    this.#timeshift.reload();
+    this.#isHeld = false;
     this.#noticed.clear();
     this.#interstitials = null;
   }
@@ -229,56 +327,103 @@ export class Player extends EventTarget {
   /** @param {AbortSignal} signal */
   async #playUntil(signal) {
     const options = this.#options;
-    const { base, stream, token } = parseSource(options.src);
-    options.token ??= token;
+    const { base, stream } = parseSource(options.src);
     const given = (options.servers ?? []).map((one) => baseOf(one)).filter((one) => one !== null);
     const servers = new Servers(base, given);
     const route = new Route(servers, () => this.#onRouteChange());
     const attempts = new Attempts(options.protocol, this.video, route);
     this.route = route;
+    await this.#awaitToken(signal);
+    if (signal.aborted) return;
     route.start();
     const onAnswer = () => this.#onStatus(stream, signal);
-    this.#status.follow({ stream, route, servers, report: () => this.#takeReport(), onAnswer }, signal);
+    const report = () => (this.recorded ? null : this.#takeReport());
+    this.#status.follow({ stream, route, servers, report, onAnswer }, signal);
     this.#watchElement(signal);
-    while (!signal.aborted) {
-      const { engine: Class, hasFallback, isWaiting } = attempts;
-      if (!Class) throw new PlayerError('unsupported', `it lacks ${options.protocol === 'webrtc' ? 'WebRTC' : 'HLS'}`);
-      const { server } = route;
-      const usedToken = this.token;
-      /** @type {EngineContext} */
-      const context = {
-        video: this.video,
-        stream,
-        route,
-        status: this.#status,
-        hold: this.#hold,
-        options,
-        hasFallback,
-        isWaiting,
-        resume: () => this.#resume(),
-        maxHeight: () => this.#maxHeight(),
-        cmcd: (keys) => this.#cmcd(keys),
-      };
-      const cause = await this.#attempt(new Class(context), signal);
-      if (signal.aborted) return;
-      const hasPlayed = this.#hasPlayed;
-      this.#hold.take();
-      this.#closeEngine();
-      if (await this.#awaitsPayment(cause, signal)) continue;
-      if (hasPlayed) this.#counts.reconnects += 1;
-      if (hasPlayed) this.#rebuffering.since ??= performance.now();
-      if (hasPlayed) this.#setState('reconnecting');
-      const { error, delayMs } = await attempts.after({
-        error: cause,
-        server: hasPlayed ? route.server : server,
-        hasPlayed,
-      });
-      if (signal.aborted) return;
-      if (error?.fatal && this.token !== usedToken && error.code !== 'kicked') continue;
-      if (error?.fatal) throw error;
-      if (error) this.#showFailure(error);
-      await pause(delayMs, signal);
+    const tries = { rewinds: 0, mayAskAgain: false };
+    while (!signal.aborted) await this.#playOnce({ stream, route, attempts, tries }, signal);
+  }
+
+  /** @param {AbortSignal} signal */
+  #awaitToken(signal) {
+    return this.#token.ready(signal, (reason) => this.#fail(new PlayerError('no-token', reason), 'reconnecting'));
+  }
+
+  /**
+   * @param {string} stream
+   * @param {Route} route
+   * @param {Attempts} attempts
+   */
+  #newEngine(stream, route, { engine: Class, hasFallback, isWaiting }) {
+    const options = this.#options;
+    /** @type {EngineContext} */
+    const context = {
+      video: this.video,
+      stream,
+      route,
+      status: this.#status,
+      hold: this.#hold,
+      token: this.#token,
+      options,
+      hasFallback,
+      isWaiting,
+      resume: () => (this.#isHeld ? undefined : this.#resume()),
+      maxHeight: () => this.#maxHeight(),
+      cmcd: (keys) => this.#cmcd(keys),
+    };
+    if (!this.live) return this.#timeshift.newEngine(context);
+    if (!Class) throw new PlayerError('unsupported', `it lacks ${options.protocol === 'webrtc' ? 'WebRTC' : 'HLS'}`);
+    return new Class(context);
+  }
+
+  /**
+   * Makes one attempt, and waits until the next is due. Throws if there must be none.
+   * @param {{stream: string, route: Route, attempts: Attempts, tries: {rewinds: number, mayAskAgain: boolean}}} run
+   * @param {AbortSignal} signal
+   */
+  async #playOnce({ stream, route, attempts, tries }, signal) {
+    this.#choice = new AbortController();
+    const until = firstOf([signal, this.#choice.signal]);
+    const [{ server }, { token: usedToken, live }] = [route, this];
+    const cause = await this.#attempt(this.#newEngine(stream, route, attempts), until);
+    if (signal.aborted) return;
+    const hasPlayed = this.#hasPlayed;
+    tries.mayAskAgain ||= hasPlayed;
+    if (live || hasPlayed || until.aborted) tries.rewinds = 0;
+    this.#hold.take();
+    this.#closeEngine();
+    if (until.aborted) {
+      attempts.afterChoice();
+      this.error = null;
+      if (!this.#isHeld) this.#setState('buffering');
+      return;
     }
+    this.#timeshift.reload();
+    // A paywall's offer is about the live stream.
+    if (!this.recorded && (await this.#awaitsPayment(cause, signal))) return;
+    if (hasPlayed) this.#tally.noteStandstill('reconnects');
+    if (hasPlayed && !this.#isHeld) this.#setState('reconnecting');
+    const attempt = { error: cause, server: hasPlayed ? route.server : server, hasPlayed };
+    const { error, delayMs } = live ? await attempts.after(attempt) : attempts.afterArchive(attempt);
+    // While the node is down, live would not play either.
+    if (!live && error && (await lives(route.server, 4 * PROBE_MS))) tries.rewinds += 1;
+    if (signal.aborted) return;
+    // A device that has slept has missed the renewal.
+    if (error?.fatal && REFUSALS.includes(error.code) && tries.mayAskAgain && this.#token.hasFunction) {
+      tries.mayAskAgain = false;
+      this.#token.discard();
+      await this.#awaitToken(signal);
+      return;
+    }
+    if (error?.fatal && this.token !== usedToken && error.code !== 'kicked') return;
+    if (!live && !this.recorded && (error?.fatal || tries.rewinds >= REWIND_TRIES)) {
+      this.goLive();
+      this.#emit('error', new PlayerError('no-rewind', error?.reason));
+      return;
+    }
+    if (error?.fatal) throw error;
+    if (error) this.#showFailure(error);
+    await pause(delayMs, until);
   }
 
   /**
@@ -287,13 +432,14 @@ export class Player extends EventTarget {
    */
   #onStatus(stream, signal) {
     this.#showSlate();
-    if (!this.#status.hasAds || this.#interstitials) return;
+    this.#emitLanguage();
+    if (!this.#status.hasAds || this.recorded || this.#interstitials) return;
     this.#interstitials = new Interstitials(this, (detail) => this.#emit('ad', detail));
     this.#interstitials.follow(stream, signal);
   }
 
   #showSlate() {
-    this.#slate.show(['waiting', 'away', 'ended'].includes(this.state) ? this.#status.slate : null);
+    this.#slate.show(this.live && ['waiting', 'away', 'ended'].includes(this.state) ? this.#status.slate : null);
   }
 
   /**
@@ -348,8 +494,10 @@ export class Player extends EventTarget {
       this.#fail(error, 'reconnecting');
       return;
     }
-    [this.#owesStartup, this.#rebuffering.since] = [false, null];
-    if (this.#counts.startupMs === null && error.code === 'not-live') this.#fail(error, 'waiting');
+    this.#tally.noteNoStream();
+    // Its recording ends too.
+    if (this.#status.recordedFrom && this.#tally.hasStarted) this.#status.refresh();
+    if (!this.#tally.hasStarted && error.code === 'not-live') this.#fail(error, 'waiting');
     else this.#fail(new PlayerError('stream-ended'), 'ended');
   }
 
@@ -370,7 +518,9 @@ export class Player extends EventTarget {
       const captured = this.#engine?.captureTime(frame);
       if (captured === undefined) return;
       this.#mediaTime = captured;
-      if (captured !== null) this.#latencies.push(this.#status.time(frame.expectedDisplayTime) - captured);
+      this.#notePosition(captured);
+      if (captured !== null && !this.#engine?.seek)
+        this.#latencies.push(this.#status.time(frame.expectedDisplayTime) - captured);
       // The first frame's callback may fire just before the element shows it.
       if (video.readyState >= video.HAVE_CURRENT_DATA) this.#hold.drop();
       if (!video.paused) this.#onPlaying();
@@ -381,8 +531,7 @@ export class Player extends EventTarget {
       'waiting',
       () => {
         if (this.state !== 'playing' || video.seeking || video.srcObject) return;
-        this.#counts.stalls += 1;
-        this.#rebuffering.since ??= performance.now();
+        this.#tally.noteStandstill('stalls');
         this.#lateness.noteStall(performance.now());
       },
       { signal },
@@ -391,19 +540,39 @@ export class Player extends EventTarget {
     video.addEventListener(
       'pause',
       () => {
-        if (this.#hasPlayed && video.paused && !video.ended) this.#setState('paused');
+        if (!this.#hasPlayed || !video.paused || video.ended) return;
+        this.#isHeld = !this.live;
+        this.#setState('paused');
       },
       { signal },
     );
+    video.addEventListener('play', () => (this.#isHeld = false), { signal });
+    video.addEventListener('ended', () => this.#onEnded(), { signal });
     video.addEventListener('webkitendfullscreen', () => this.#resume(), { signal });
     window.addEventListener(
       'pagehide',
       () => {
-        this.pause();
+        this.#suspend();
         window.addEventListener('pageshow', () => this.play(), { once: true });
       },
       { signal },
     );
+  }
+
+  /** @param {number | null} [captured] */
+  #notePosition(captured) {
+    // Only an archive's engine can seek, and one that is being replaced has an old position.
+    if (captured && this.#engine?.seek && !this.#choice.signal.aborted) this.#timeshift.position = captured;
+  }
+
+  #onEnded() {
+    if (!this.recorded) {
+      if (!this.live) this.goLive();
+      return;
+    }
+    this.#timeshift.position = this.seekable?.end ?? null;
+    this.#setState('ended');
+    this.#emitTime();
   }
 
   /** Plays muted if the browser blocks autoplay with audio. Phones that save power block that too. */
@@ -424,10 +593,8 @@ export class Player extends EventTarget {
 
   #onPlaying() {
     this.#hasPlayed = true;
-    if (this.#counts.startupMs === null) this.#status.refresh();
-    this.#counts.startupMs ??= performance.now() - this.#startedAt;
-    const { since, milliseconds } = this.#rebuffering;
-    if (since !== null) this.#rebuffering = { since: null, milliseconds: milliseconds + performance.now() - since };
+    if (!this.#tally.hasStarted) this.#status.refresh();
+    this.#tally.notePlaying();
     this.error = null;
     this.#setState('playing');
   }
@@ -437,11 +604,12 @@ export class Player extends EventTarget {
     const [now, sorted] = [performance.now(), this.#latencies.sort((a, b) => a - b)];
     this.#latencies = [];
     this.#status.checkForSleep();
-    if (this.#status.isLocked()) throw new PlayerError('payment-required');
+    if (!this.recorded && this.#status.isLocked()) throw new PlayerError('payment-required');
     const { mediaTime } = this;
     const unseen =
       this.state === 'playing' && mediaTime !== this.#mediaTime && mediaTime ? this.time - mediaTime : null;
-    const latency = sorted[sorted.length >> 1] ?? unseen;
+    const latency = this.live ? (sorted[sorted.length >> 1] ?? unseen) : null;
+    if (!this.video.ended) this.#notePosition(engine.seek && engine.captureTime(null));
     const { stats, state } = await engine.measure(latency);
     if (engine !== this.#engine) return;
     this.#mediaStats = stats;
@@ -455,10 +623,10 @@ export class Player extends EventTarget {
       this.latency = latency;
       this.#emit('latency', { latency, target: this.#status.targetMs });
     }
-    this.#giveNotices(now, latency);
-    if (now - this.#reportedAt < REPORT_MS) return;
-    this.#reportedAt = now;
-    this.#emit('report', { ...this.stats, cmcd: this.#cmcd(this.#event()) });
+    if (this.live) this.#giveNotices(now, latency);
+    this.#emitTime();
+    this.#emitLanguage();
+    if (this.#tally.takeTurnToReport()) this.#emit('report', { ...this.stats, cmcd: this.#cmcd(this.#event()) });
   }
 
   /**
@@ -488,18 +656,11 @@ export class Player extends EventTarget {
 
   /** The CMCD that goes with each request for the stream's status. */
   #takeReport() {
-    const { startupMs } = this.#counts;
-    const msd = this.#owesStartup && startupMs !== null && Math.round(startupMs);
-    this.#owesStartup &&= startupMs === null;
-    return this.#cmcd({ ...this.#event(), msd });
+    return this.#cmcd({ ...this.#event(), msd: this.#tally.takeStartup() });
   }
 
   #event() {
-    const { stalls, reconnects, startupMs } = this.#counts;
-    const sta = cmcdState(this.#run ? this.state : 'idle', startupMs !== null);
-    const { since, milliseconds } = this.#rebuffering;
-    const bsda = Math.round(milliseconds + (since === null ? 0 : performance.now() - since));
-    return { e: 't', ts: Math.round(this.time), sta, bsa: stalls + reconnects, bsda };
+    return this.#tally.event(this.#run ? this.state : 'idle', this.time);
   }
 
   /** @param {Record<string, string | number | boolean>} keys */
@@ -507,12 +668,24 @@ export class Player extends EventTarget {
     // Totals go with events alone.
     return formatCmcd(
       { ...this.stats, ...(!keys.e && { dropped: null }) },
-      { sid: this.#session, cid: parseSource(this.#options.src).stream, ...keys },
+      { sid: this.#tally.session, cid: parseSource(this.#options.src).stream, ...keys },
     );
   }
 
   #maxHeight() {
     return Number.parseInt(this.#options.quality ?? '', 10) || Infinity;
+  }
+
+  #emitTime() {
+    const { position, seekable, live } = this;
+    this.#emit('time', { position, seekable, live });
+  }
+
+  #emitLanguage() {
+    const { language, languages } = this;
+    const before = this.#announced;
+    this.#announced = languages.length > 0 ? `${language} of ${languages}` : '';
+    if (this.#announced !== before) this.#emit('language', { language, languages });
   }
 
   #emitQuality() {
@@ -539,7 +712,7 @@ export class Player extends EventTarget {
    * @param {PlayerState} state
    * @param {string} message
    */
-  #setState(state, message = STATE_MESSAGES[state] ?? '') {
+  #setState(state, message = Reflect.get(STATE_MESSAGES, state) ?? '') {
     if (state === this.state && message === this.message) return;
     Object.assign(this, { state, message });
     this.#showSlate();
@@ -547,8 +720,9 @@ export class Player extends EventTarget {
   }
 
   /**
-   * @param {string} type
-   * @param {object} detail
+   * @template {keyof PlayerEvents} Type
+   * @param {Type} type
+   * @param {PlayerEvents[Type]} detail
    */
   #emit(type, detail) {
     this.dispatchEvent(new CustomEvent(type, { detail }));

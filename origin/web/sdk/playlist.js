@@ -7,15 +7,26 @@
  * @property {number} width 0 for audio
  * @property {number} height
  * @property {number} bitrate with the audio
+ * @property {string} language empty if unknown
+ *
+ * @typedef {object} RecordedTrack
+ * @property {string} path of its playlist on the node, with a query
+ * @property {string[]} codecs those of all tracks
+ * @property {number} height 0 for audio
+ * @property {string} language
  *
  * @typedef {object} Segment
  * @property {number} seq
  * @property {string} init
  * @property {number} wall the date of its first frame's decode time, which is a frame or more before it is shown
+ * @property {string} uri empty until it is complete
+ * @property {number} durationMs
  * @property {number} parts how many are listed
  * @property {boolean} isIndependent
  * @property {boolean} isComplete
  * @property {boolean} isGap
+ *
+ * @typedef {{segments: Segment[], isComplete: boolean}} Listing
  *
  * @typedef {{seq: number, part: number}} Position
  *
@@ -39,11 +50,13 @@ function attribute(line, name) {
 
 /** @param {string} codec */
 const isAudioCodec = (codec) => /^(mp4a|opus)/i.test(codec);
+/** @param {string} line */
+const isAudioLine = (line) => line.startsWith('#EXT-X-MEDIA:TYPE=AUDIO');
 /** @param {string} uri */
 const folderOf = (uri) => uri.slice(0, uri.lastIndexOf('/') + 1);
 
 /**
- * The video renditions, largest first, and the default audio in each codec.
+ * The video renditions, largest first, and the audio renditions, each codec's default first.
  * @param {string} text
  */
 export function parseMultivariant(text) {
@@ -59,16 +72,38 @@ export function parseMultivariant(text) {
     const codecs = attribute(line, 'CODECS').split(',');
     const [width = 0, height = 0] = attribute(line, 'RESOLUTION').split('x').map(Number);
     const bitrate = Number(attribute(line, 'AVERAGE-BANDWIDTH') || attribute(line, 'BANDWIDTH'));
-    add({ folder: folderOf(lines[at + 1]), codec: codecs[0], width, height, bitrate });
+    add({ folder: folderOf(lines[at + 1]), codec: codecs[0], width, height, bitrate, language: '' });
     const group = attribute(line, 'AUDIO');
-    const audio = lines.find((one) => one.startsWith('#EXT-X-MEDIA:') && attribute(one, 'GROUP-ID') === group);
-    if (audio) add({ folder: folderOf(attribute(audio, 'URI')), codec: codecs[1], width: 0, height: 0, bitrate: 0 });
+    for (const audio of lines.filter((one) => isAudioLine(one) && attribute(one, 'GROUP-ID') === group)) {
+      const [folder, language] = [folderOf(attribute(audio, 'URI')), attribute(audio, 'LANGUAGE')];
+      add({ folder, codec: codecs[1], width: 0, height: 0, bitrate: 0, language });
+    }
   }
   const all = [...renditions.values()];
   const video = all
     .filter(({ codec }) => !isAudioCodec(codec))
     .sort((a, b) => b.height - a.height || b.bitrate - a.bitrate);
   return { video, audio: all.filter(({ codec }) => isAudioCodec(codec)) };
+}
+
+/**
+ * The tracks in a recording's first playlist, the leading one first.
+ * @param {string} text
+ * @param {string} path the playlist's
+ * @returns {RecordedTrack[]}
+ */
+export function parseRecorded(text, path) {
+  const lines = text.split(/\r?\n/);
+  const at = lines.findIndex((line) => line.startsWith('#EXT-X-STREAM-INF:'));
+  const codecs = attribute(lines[at], 'CODECS').split(',');
+  /** @type {(uri: string, height: number, language: string) => RecordedTrack} */
+  const track = (uri, height, language) => {
+    const { pathname, search } = new URL(uri, `http://node${path}`);
+    return { path: pathname + search, codecs, height, language };
+  };
+  const height = Number(attribute(lines[at], 'RESOLUTION').split('x')[1] ?? 0);
+  const audio = lines.filter(isAudioLine).map((line) => track(attribute(line, 'URI'), 0, attribute(line, 'LANGUAGE')));
+  return height === 0 && audio.length > 0 ? audio : [track(lines[at + 1], height, ''), ...audio];
 }
 
 /**
@@ -97,6 +132,8 @@ export function parsePlaylist(text) {
         seq,
         init,
         wall: playlist.edge,
+        uri: '',
+        durationMs: 0,
         parts: 0,
         isIndependent: true,
         isComplete: false,
@@ -111,7 +148,10 @@ export function parsePlaylist(text) {
       segment.isGap = true;
     } else if (segment && tag === 'EXTINF') {
       segment.isComplete = true;
-      playlist.edge = segment.wall + Number.parseFloat(value) * 1000;
+      segment.durationMs = Number.parseFloat(value) * 1000;
+      playlist.edge = segment.wall + segment.durationMs;
+    } else if (segment && /^[^#]/.test(line)) {
+      segment.uri = line;
     }
   }
   return playlist;

@@ -151,6 +151,20 @@ export async function request(url, options = {}) {
   return response;
 }
 
+/**
+ * A response's bytes. A body that breaks off counts as an unreachable node.
+ * @param {Response} response
+ * @param {(response: Response) => Promise<ArrayBuffer | Uint8Array<ArrayBuffer>>} read
+ */
+export async function readBody(response, read = (whole) => whole.arrayBuffer()) {
+  try {
+    const bytes = await read(response);
+    return bytes instanceof Uint8Array ? bytes : new Uint8Array(bytes);
+  } catch {
+    throw new NodeError(0, 'unreachable', 'The response was cut off.', null);
+  }
+}
+
 /** A node that has crashed or is cut off may never respond. */
 const API_TIMEOUT_MS = 5000;
 

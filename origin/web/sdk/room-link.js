@@ -5,9 +5,10 @@ import { Route } from './route.js';
 import { Servers, baseOf } from './servers.js';
 import { parseSource, randomId } from './source.js';
 import { StreamStatus } from './status.js';
+import { Token } from './token.js';
 import { backOff, firstOf, nextEvent, pause } from './waiting.js';
 
-/** @import { Receipt, RoomMessage, RoomOptions } from './types.js' */
+/** @import { Receipt, RoomMessage, RoomOptions, TokenSource } from './types.js' */
 
 /** A quiet connection is checked this often. */
 const PING_AFTER_MS = 10_000;
@@ -25,6 +26,12 @@ export class RoomLink {
   #options;
   #handlers;
   #status;
+  #token;
+  /**
+   * The one that the node has for the connection.
+   * @type {string | null}
+   */
+  #tokenInUse = null;
   /** @type {Route | null} */
   #route = null;
   /**
@@ -49,12 +56,17 @@ export class RoomLink {
 
   /**
    * @param {RoomOptions} options
-   * @param {{onMessage: (message: RoomMessage) => void, onLost: (error: PlayerError | null) => void}} handlers
+   * @param {object} handlers
+   * @param {(message: RoomMessage) => void} handlers.onMessage
+   * @param {(error: PlayerError | null) => void} handlers.onLost
+   * @param {(rights: string[]) => void} handlers.onRights those of a fresh token
    */
   constructor(options, handlers) {
     this.#options = options;
     this.#handlers = handlers;
-    this.#status = new StreamStatus(options);
+    this.#token = new Token(options.token);
+    this.#status = new StreamStatus({ src: options.src }, this.#token);
+    this.#token.addEventListener('fresh', () => this.#renew());
   }
 
   get time() {
@@ -65,10 +77,27 @@ export class RoomLink {
     return this.#route?.server.url ?? null;
   }
 
-  /** @param {string | null} token */
-  set token(token) {
-    if (token !== this.#options.token) this.#socket?.close();
-    this.#options.token = token;
+  /**
+   * Returns whether that may overcome a refusal.
+   * @param {TokenSource} token
+   */
+  replaceToken(token) {
+    return this.#token.replace(token);
+  }
+
+  /** Gives the connection the fresh token. If the node refuses, as for another subject, a new connection gets it. */
+  async #renew() {
+    const [socket, token] = [this.#socket, this.#token.value];
+    if (!socket) return;
+    // No answer counts as a refusal.
+    const receipt = token ? await this.send({ kind: 'token', token }).catch(() => null) : null;
+    if (socket !== this.#socket || token !== this.#token.value) return;
+    if (!receipt?.accepted) {
+      socket.close();
+      return;
+    }
+    this.#tokenInUse = token;
+    this.#handlers.onRights(receipt.rights);
   }
 
   /**
@@ -90,7 +119,10 @@ export class RoomLink {
   async #stayConnected(signal) {
     const options = this.#options;
     const { base, stream, token } = parseSource(options.src);
-    options.token ??= token;
+    if (token && !this.#token.value && !this.#token.hasFunction) this.#token.replace(token);
+    const awaitToken = () =>
+      this.#token.ready(signal, (reason) => this.#handlers.onLost(new PlayerError('no-token', reason)));
+    await awaitToken();
     if (signal.aborted) return;
     const servers = new Servers(
       base,
@@ -101,15 +133,24 @@ export class RoomLink {
     route.start();
     signal.addEventListener('abort', () => route.stop());
     this.#status.follow({ stream, route, servers, report: () => null }, signal);
-    for (let tries = 0; ; tries += 1) {
+    for (let [tries, mayAskAgain] = [0, false]; ; tries += 1) {
       const { server } = route;
-      const url = withQuery(`${server.url}/rooms/${stream}`, { token: options.token, name: options.name });
+      this.#tokenInUse = this.#token.value;
+      const url = withQuery(`${server.url}/rooms/${stream}`, { token: this.#tokenInUse, name: options.name });
       const { hasOpened, code } = await this.#listen(url, firstOf([signal, route.leaving]));
       if (signal.aborted) return;
-      if (hasOpened) tries = 0;
+      if (hasOpened) [tries, mayAskAgain] = [0, this.#token.hasFunction];
       this.#handlers.onLost(tries === REPORTED_TRIES ? new PlayerError('unreachable', 'no WebSocket opens') : null);
       if (route.server !== server) continue;
-      if (!hasOpened) await this.#throwRefusal(url);
+      const refusal = hasOpened ? null : await this.#refusalOf(url);
+      // A device that has slept has missed the renewal.
+      if (hasStatus(refusal, ...DENIED) && mayAskAgain) {
+        mayAskAgain = false;
+        this.#token.discard();
+        await awaitToken();
+      } else if (refusal && this.#tokenInUse === this.#token.value) {
+        throw refusal;
+      }
       await route.findServer(code === SERVICE_RESTART || !hasOpened ? server : null);
       if (route.server === server || tries > 0) await pause(backOff(tries), signal);
       if (signal.aborted) return;
@@ -120,12 +161,11 @@ export class RoomLink {
    * Browsers hide why a WebSocket was refused, so this asks by HTTP.
    * @param {string} url
    */
-  async #throwRefusal(url) {
-    try {
-      await json(url, { method: 'POST', body: '{"kind":"ping"}' });
-    } catch (error) {
-      if (hasStatus(error, 400, 404, 413, ...DENIED)) throw error;
-    }
+  #refusalOf(url) {
+    return json(url, { method: 'POST', body: '{"kind":"ping"}' }).then(
+      () => null,
+      (error) => (hasStatus(error, 400, 404, 413, ...DENIED) ? error : null),
+    );
   }
 
   /**
@@ -193,6 +233,7 @@ export class RoomLink {
     } else if (kind === 'welcome') {
       for (const id of this.#unanswered.keys()) this.#try(id);
       this.#handlers.onMessage(message);
+      if (this.#tokenInUse !== this.#token.value) this.#renew();
     } else if (kind !== 'pong') {
       this.#cursor = kind === 'gap' ? null : message.cursor;
       this.#isSynced = kind === 'synced' || (this.#isSynced && kind !== 'gap');

@@ -3,16 +3,20 @@ import { Cues } from './cues.js';
 import { PlayerError } from './errors.js';
 import { RoomLink } from './room-link.js';
 
-/** @import { Receipt, RoomMessage, RoomOptions, RoomState } from './types.js' */
+/** @import { Emitter, Receipt, RoomEvents, RoomMessage, RoomOptions, RoomState, TokenSource } from './types.js' */
+
+export { PlayerError };
 
 /** Kinds that do not wait for the video: bidders need the current price. */
 const IMMEDIATE = ['lot', 'bid', 'sale', 'standing', 'retraction', 'book', 'paddle-taken', 'slow-mode'];
+
+const RoomBase = /** @type {new () => Emitter<RoomEvents>} */ (EventTarget);
 
 /**
  * Events, each with its `detail`: one per kind of message (`lot`, `bid`, `chat`, …), `message` for all of
  * them, `state` and `error`. After `reset`, the room's state and recent history come again.
  */
-export class Room extends EventTarget {
+export class Room extends RoomBase {
   /** @type {RoomState} */
   state = 'connecting';
   /**
@@ -37,6 +41,9 @@ export class Room extends EventTarget {
       { ...options },
       {
         onMessage: (message) => this.#receive(message),
+        onRights: (rights) => {
+          this.client = { ...this.client, rights };
+        },
         onLost: (error) => {
           this.#setState(error?.fatal ? 'failed' : 'reconnecting');
           if (error) this.#emit('error', error);
@@ -65,12 +72,11 @@ export class Room extends EventTarget {
   }
 
   /**
-   * The room connects again with it, also if it was refused.
-   * @param {string | null} token
+   * A fresh one of the same subject keeps the connection. With any other the room connects again, also if it was refused.
+   * @param {TokenSource} token
    */
   set token(token) {
-    this.#link.token = token;
-    if (this.state !== 'failed') return;
+    if (!this.#link.replaceToken(token) || this.state !== 'failed') return;
     this.#setState('connecting');
     this.#link.run(this.#closed.signal);
   }

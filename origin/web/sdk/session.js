@@ -1,6 +1,8 @@
 // WHIP and WHEP signalling: offer and answer, trickle ICE, and teardown.
-import { NodeError, messageOf, problem, request, withQuery } from './request.js';
-import { firstOf, pause } from './waiting.js';
+import { NodeError, UNAVAILABLE, hasStatus, messageOf, problem, request, withQuery } from './request.js';
+import { backOff, firstOf, pause } from './waiting.js';
+
+/** @import { Token } from './token.js' */
 
 const ANSWER_TIMEOUT_MS = 20_000;
 /** Timeout of the request that asks why a session ended. */
@@ -10,6 +12,7 @@ const SILENCE_MS = 1000;
 const SILENCE_MAX_MS = 16_000;
 /** A TURN server that works has given an address by then. */
 const RELAY_WAIT_MS = 2000;
+const RENEWAL_TRIES = 6;
 /** Link relation of a session's layer resource (WHEP core extensions). */
 const LAYERS = 'urn:ietf:params:whep:ext:core:layer';
 
@@ -75,7 +78,7 @@ export class Session {
    */
   #candidates = [];
   #sending = false;
-  #ended = false;
+  #ending = new AbortController();
   #relayDueAt = Infinity;
 
   /** @param {RTCPeerConnection} pc with its transceivers added before `open` */
@@ -93,6 +96,10 @@ export class Session {
     pc.addEventListener('icecandidateerror', ({ url, errorCode }) => {
       if (errorCode === 401) console.warn(`the TURN server ${url} refuses the password that the node gave`);
     });
+  }
+
+  get #ended() {
+    return this.#ending.signal.aborted;
   }
 
   /**
@@ -199,6 +206,36 @@ export class Session {
     await request((this.#location ?? '').replace(/\?|$/, '/resume$&'), { method: 'POST', signal });
   }
 
+  /**
+   * Gives the open session each fresh token, also one that has come since the offer.
+   * @param {Token} token
+   */
+  followToken(token) {
+    token.addEventListener('fresh', () => this.#renew(token), { signal: this.#ending.signal });
+    if (this.#location && new URL(this.#location).searchParams.get('token') !== token.value) this.#renew(token);
+  }
+
+  /**
+   * After a refusal the session lasts as long as its old token, and the next one begins with the new.
+   * @param {Token} source
+   */
+  async #renew(source) {
+    const token = source.value;
+    for (let tries = 0; token && token === source.value && this.#location && tries < RENEWAL_TRIES; tries += 1) {
+      try {
+        const signal = AbortSignal.timeout(2 * QUERY_TIMEOUT_MS);
+        await request(`${this.location}/token`, { method: 'POST', body: JSON.stringify({ token }), signal });
+        this.#location &&= withQuery(this.#location, { token });
+        this.layers &&= withQuery(this.layers, { token });
+        return;
+      } catch (error) {
+        if (!this.#ended) console.warn('the session has not taken the fresh token:', messageOf(error));
+        if (!hasStatus(error, 429, ...UNAVAILABLE)) return;
+        await pause(backOff(tries));
+      }
+    }
+  }
+
   /** Whether the node still has the session; null if it does not answer. */
   async exists() {
     const options = { cache: /** @type {const} */ ('no-store'), signal: AbortSignal.timeout(QUERY_TIMEOUT_MS) };
@@ -239,7 +276,7 @@ export class Session {
   /** Ends the session locally and on the node. Safe to call twice, and during page unload. */
   end() {
     if (this.#ended) return;
-    this.#ended = true;
+    this.#ending.abort();
     if (!this.reached && this.lacksRelay) {
       console.warn('the TURN server that the node names gave no address: check its port, password and use of TLS');
     }
@@ -306,7 +343,8 @@ export function lost(pc, connectMs = CONNECT_TIMEOUT_MS) {
  */
 export function pathOf(report) {
   const transport = [...report.values()].find((one) => one.type === 'transport');
-  return report.get(transport?.selectedCandidatePairId) ?? {};
+  // Firefox marks the pair itself.
+  return report.get(transport?.selectedCandidatePairId) ?? [...report.values()].find((one) => one.selected) ?? {};
 }
 
 /**

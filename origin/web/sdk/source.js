@@ -3,6 +3,12 @@ import { PlayerError } from './errors.js';
 import { validName } from './request.js';
 import { baseOf } from './servers.js';
 
+/** @import { Selection } from './types.js' */
+
+/** A recording's or a clip's playlist or MP4 file, directly or below a pass: the prefix, the path and the stream. */
+const RECORDED = /^(.*?)(\/vod\/(.+?)(?:\/-(?:\/~[^/]+)?\/(?:index|clip)|\/[^/]+\/index|\/clip))\.(?:m3u8|mp4)$/;
+const UNITS_MS = { ms: 1, s: 1000, m: 60_000, h: 3600_000, d: 24 * 3600_000 };
+
 /**
  * The node and the stream in `https://HOST/STREAM`, or in a playlist's address, which may have a path prefix.
  * @param {string} src
@@ -15,23 +21,27 @@ export function parseSource(src, page = window.location.href) {
   } catch {
     throw new PlayerError('bad-address', `“${src}” is not a URL`);
   }
-  const [, prefix = '', stream = url.pathname.slice(1).replace(/\/$/, '')] =
+  const [, vodPrefix, path, vodStream] = RECORDED.exec(url.pathname) ?? [];
+  const [, prefix = vodPrefix ?? '', stream = vodStream ?? url.pathname.slice(1).replace(/\/$/, '')] =
     /^(.*?)\/hls\/(.+)\/index\.m3u8$/.exec(url.pathname) ?? [];
   if (!src || !url.protocol.startsWith('http') || !validName(stream)) {
     throw new PlayerError('bad-address', `expected https://HOST/STREAM, not “${src}”`);
   }
   const base = baseOf(url.origin + prefix, page);
   if (!base) throw new PlayerError('insecure-source', `turn on HTTPS at ${url.host}`);
-  return { base, stream, token: url.searchParams.get('token') ?? url.searchParams.get('jwt') };
+  const { token, jwt, dvr, ...query } = Object.fromEntries(url.searchParams);
+  /** @type {Selection | null} */
+  const selection = path ? { path: `${path}.m3u8`, query } : null;
+  return { base, stream, token: token ?? jwt ?? null, selection, dvrMs: parseDuration(dvr) };
 }
 
 /**
- * The milliseconds in `500ms`, `1.5s` or `500`; null for anything else.
+ * The milliseconds in `500ms`, `1.5s`, `2h` or `500`; null for anything else.
  * @param {string | null} text
  */
 export function parseDuration(text) {
-  const [, number, unit] = /^\s*(\d*\.?\d+)\s*(ms|s)?\s*$/.exec(text ?? '') ?? [];
-  return number ? Math.round(Number(number) * (unit === 's' ? 1000 : 1)) : null;
+  const [, number, unit = 'ms'] = /^\s*(\d*\.?\d+)\s*(ms|[smhd])?\s*$/.exec(text ?? '') ?? [];
+  return number ? Math.round(Number(number) * UNITS_MS[/** @type {'ms'} */ (unit)]) : null;
 }
 
 /**

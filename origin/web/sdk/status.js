@@ -4,6 +4,7 @@ import { firstOf, pause } from './waiting.js';
 
 /** @import { Route } from './route.js' */
 /** @import { Servers } from './servers.js' */
+/** @import { Token } from './token.js' */
 /** @import { Offer, PageStatus, PlayerOptions } from './types.js' */
 
 /** The interval doubles from the first to the second: early samples suffer from the player's start. */
@@ -28,6 +29,16 @@ export class StreamStatus {
   hasVideo = false;
   hasAds = false;
   wantsStandby = false;
+  /**
+   * Those of the audio tracks, the default first.
+   * @type {string[]}
+   */
+  languages = [];
+  /**
+   * When the running recording began.
+   * @type {number | null}
+   */
+  recordedFrom = null;
   /** @type {string | null} */
   slate = null;
   /**
@@ -44,10 +55,16 @@ export class StreamStatus {
   #wake = new AbortController();
   #intervalMs = POLL_FIRST_MS;
   #options;
+  #token;
 
-  /** @param {PlayerOptions} options */
-  constructor(options) {
+  /**
+   * @param {PlayerOptions} options
+   * @param {Token} token
+   */
+  constructor(options, token) {
     this.#options = options;
+    this.#token = token;
+    token.addEventListener('fresh', () => this.refresh());
     /** Resolves after the first poll, successful or not. */
     this.ready = Promise.resolve();
   }
@@ -97,20 +114,23 @@ export class StreamStatus {
     signal.addEventListener('abort', () => {
       const last = this.offsetMs === null ? null : report();
       if (last)
-        navigator.sendBeacon(withQuery(`${route.server.url}/cmcd/${stream}`, { token: this.#options.token }), last);
+        navigator.sendBeacon(withQuery(`${route.server.url}/cmcd/${stream}`, { token: this.#token.value }), last);
     });
     this.poll = async () => {
       const { url } = route.server;
       const sentAt = performance.now();
       const nodes = sentAt - listedAt > POLL_MAX_MS / 2 ? '1' : null;
       try {
-        const query = { token: this.#options.token, nodes, CMCD: report() };
+        const query = { token: this.#token.value, nodes, CMCD: report() };
         const status = /** @type {PageStatus} */ (await json(withQuery(`${url}/play/${stream}/-/status`, query)));
         this.roundTripMs = performance.now() - sentAt;
         this.#sample(Date.parse(status.time), sentAt, performance.now());
         this.#nodeTargetMs = status.target_latency_ms ?? null;
         [this.hasVideo, this.hasAds, this.slate] = [status.has_video, status.has_ads, status.slate ?? null];
         this.wantsStandby = status.standby ?? false;
+        this.languages = status.languages ?? [];
+        this.recordedFrom = Date.parse(status.recorded_from ?? '') || null;
+        if (!status.preview) this.#token.noteLifetime(query.token, status.access_left_ms);
         // A service without memory grants a whole preview each time: the first one counts.
         const from = Math.min(this.offer?.from ?? Infinity, performance.now() + (status.preview?.left_ms ?? 0));
         this.offer = status.preview ? { ...status.preview, from } : null;

@@ -1,7 +1,40 @@
 // Types of the library's JSDoc. This file is not served.
+import type { PlayerError } from './errors.js';
 import type { Hold } from './hold.js';
 import type { Route } from './route.js';
 import type { StreamStatus } from './status.js';
+import type { Token } from './token.js';
+
+/** Listeners that know each event's `detail`. */
+export interface Listens<Events> {
+  addEventListener<Type extends keyof Events & string>(
+    type: Type,
+    listener: (event: CustomEvent<Events[Type]>) => void,
+    options?: boolean | AddEventListenerOptions,
+  ): void;
+  removeEventListener<Type extends keyof Events & string>(
+    type: Type,
+    listener: (event: CustomEvent<Events[Type]>) => void,
+    options?: boolean | EventListenerOptions,
+  ): void;
+}
+
+export type Emitter<Events> = Listens<Events> & EventTarget;
+
+/** A token, or a function that gives a fresh one whenever it is called. */
+export type TokenSource = string | null | undefined | (() => Promise<string | null> | string | null);
+
+/** Capture times, in milliseconds since 1970. */
+export interface TimeRange {
+  start: number;
+  end: number;
+}
+
+/** The first playlist of a recording or a clip. */
+export interface Selection {
+  path: string;
+  query: Record<string, string>;
+}
 
 export interface ClusterNode {
   name: string;
@@ -20,6 +53,12 @@ export interface PageStatus {
   time: string;
   target_latency_ms: number | null;
   has_video: boolean;
+  /** Those of the audio tracks, the default first. */
+  languages?: string[];
+  /** The start of the running recording. */
+  recorded_from?: string | null;
+  /** Until the request's token expires. */
+  access_left_ms?: number | null;
   /** Whether WebRTC players keep an idle session at a second node. */
   standby?: boolean;
   has_ads: boolean;
@@ -62,9 +101,13 @@ export interface LicenceServer {
 }
 
 export interface PlayerOptions {
-  /** `https://HOST/STREAM`. */
+  /** `https://HOST/STREAM`, or the address of a recording or a clip. */
   src: string;
-  token?: string | null;
+  token?: TokenSource;
+  /** The audio language, such as `de`; by default the stream's first. */
+  language?: string | null;
+  /** How many milliseconds a viewer may go back in a stream that is recorded; by default two hours. */
+  dvr?: number | null;
   protocol?: 'auto' | 'webrtc' | 'http';
   /** Milliseconds; by default the node's `[play] target_latency`. */
   targetLatency?: number | null;
@@ -133,6 +176,19 @@ export interface PlayerStats extends MediaStats {
   reconnects: number;
 }
 
+/** The `detail` of each of a player's events. */
+export interface PlayerEvents {
+  state: { state: PlayerState; message: string };
+  latency: { latency: number; target: number | null };
+  quality: { width: number; height: number; reason: 'highest' | 'chosen' | 'connection'; qualities: Quality[] };
+  /** Twice a second, and at each seek. */
+  time: { position: number | null; seekable: TimeRange | null; live: boolean };
+  language: { language: string | null; languages: string[] };
+  error: PlayerError;
+  ad: { event: string; id: string; ad: Ad };
+  report: PlayerStats & { cmcd: string };
+}
+
 /** What the engines need of their player. */
 export interface EngineContext {
   video: HTMLVideoElement;
@@ -140,6 +196,7 @@ export interface EngineContext {
   route: Route;
   status: StreamStatus;
   hold: Hold;
+  token: Token;
   /** The current options. */
   options: PlayerOptions;
   /** Whether the stream was not live at the last attempt. */
@@ -170,6 +227,8 @@ export interface Engine {
   /** Called twice a second, with the latency since the last call. */
   measure(latencyMs: number | null): Promise<Measurement>;
   qualities(): Promise<Quality[]>;
+  /** Moves to a capture time, if it can without a new attempt. */
+  seek?(time: number): boolean;
   /** Applies a changed `maxHeight`. */
   chooseQuality(): void;
 }
@@ -177,7 +236,7 @@ export interface Engine {
 export interface RoomOptions {
   /** `https://HOST/STREAM`. */
   src: string;
-  token?: string | null;
+  token?: TokenSource;
   /** For rooms that take guests. */
   name?: string | null;
   servers?: string[];
@@ -195,6 +254,25 @@ export interface RoomMessage {
   cursor: string;
   time: number;
   [member: string]: any;
+}
+
+/** The `detail` of each of a room's events. */
+export interface RoomEvents {
+  state: { state: RoomState };
+  error: PlayerError;
+  /** Any of the following. */
+  message: RoomMessage;
+  /** The room's state and recent history come again. */
+  reset: RoomMessage;
+  /** Outside a sale, a lot has fewer members. */
+  lot: RoomMessage & Lot;
+  sale: RoomMessage & Sale;
+  standing: RoomMessage & Standing;
+  retraction: RoomMessage & Retraction;
+  bid: RoomMessage & { seq: number; lot: string; subject: string; amount: number };
+  chat: RoomMessage & { subject: string | null; text: string };
+  question: RoomMessage & { question: string; subject: string | null; text: string; votes: number };
+  [kind: string]: any;
 }
 
 export interface Receipt extends RoomMessage {
@@ -286,13 +364,4 @@ export interface Retraction {
   lot: string;
   /** The `seq` of each bid that no longer stands. */
   bids: number[];
-}
-
-declare global {
-  // Safari only.
-  var ManagedMediaSource: typeof MediaSource | undefined;
-  interface HTMLVideoElement {
-    getStartDate?(): Date;
-    webkitEnterFullscreen?(): void;
-  }
 }

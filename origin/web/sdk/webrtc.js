@@ -1,6 +1,7 @@
 // Plays by WHEP, holds the target latency with the jitter buffer, and hands over when the node drains or fails.
 import { Connection } from './connection.js';
 import { PlayerError } from './errors.js';
+import { matchLanguage, primaryOf } from './language.js';
 import { messageOf, request, withQuery } from './request.js';
 import { lost } from './session.js';
 import { bestWithin } from './source.js';
@@ -93,12 +94,11 @@ export class WebRtcEngine {
    * @param {{wait?: boolean, standby?: boolean}} mode whether the node waits for the stream to start, or holds it back
    */
   async #open(connection, server, signal, { wait = false, standby = false } = {}) {
-    const {
-      stream,
-      options: { token, targetLatency = null },
-    } = this.#context;
+    const { stream, token, options, status } = this.#context;
+    const { language, targetLatency } = options;
     const query = {
-      token,
+      token: token.value,
+      language: language && (matchLanguage(status.languages, language) ?? primaryOf(language)),
       wait: wait ? String(WAIT_SECONDS) : null,
       standby: standby ? '1' : null,
       target_latency_ms: targetLatency?.toFixed(),
@@ -108,6 +108,7 @@ export class WebRtcEngine {
       signal,
       wait ? WAIT_SECONDS * 1000 : 0,
     );
+    connection.session.followToken(token);
     if (this.#jitterBufferMs !== null) connection.setJitterBuffer(this.#jitterBufferMs);
   }
 

@@ -16,12 +16,16 @@ const PREFERENCES = {
 };
 
 /** `authority` is the file of a certificate that it trusts. Every host name has the IP address `address`. */
-export function startFirefox(name, url, { authority, address }) {
+export function startFirefox(name, url, { authority, address, preferences: more }) {
   const profile = scratchFolder();
-  const preferences = Object.entries({ ...PREFERENCES, 'network.dns.forceResolve': address });
+  const preferences = Object.entries({ ...PREFERENCES, ...more, 'network.dns.forceResolve': address });
   const lines = preferences.map(([key, value]) => `user_pref("${key}", ${JSON.stringify(value)});\n`);
   fs.writeFileSync(path.join(profile, 'user.js'), lines.join(''));
+  if (authority) trust(profile, authority);
+  return new Program(name, 'firefox-esr', ['--headless', '--no-remote', '--profile', profile, url], { HOME: profile });
+}
+
+function trust(profile, authority) {
   execFileSync('certutil', ['-N', '--empty-password', '-d', `sql:${profile}`]);
   execFileSync('certutil', ['-A', '-n', 'test', '-t', 'C,,', '-i', authority, '-d', `sql:${profile}`]);
-  return new Program(name, 'firefox-esr', ['--headless', '--no-remote', '--profile', profile, url], { HOME: profile });
 }

@@ -6,7 +6,7 @@ import { OUT } from './wait.mjs';
 
 export const SIZES = { desk: { width: 1280, height: 800 }, phone: { width: 390, height: 800 } };
 
-/** Saves `tests/out/screen-NAME-SIZE.png`. Fails if the page is too wide, or if axe finds something serious. */
+/** Saves `tests/out/screen-NAME-SIZE.png`. Fails if the page is too wide, or if axe finds anything. */
 export async function checkScreen(page, name) {
   await page.evaluate(axe.source);
   for (const [size, viewport] of Object.entries(SIZES)) {
@@ -23,9 +23,8 @@ export async function checkScreen(page, name) {
       `${name} fits a ${size}`,
     );
     const { violations } = await page.evaluate(() => window.axe.run());
-    const serious = violations.filter(({ impact }) => ['serious', 'critical'].includes(impact));
     assert.deepEqual(
-      serious.flatMap(({ id, nodes }) => nodes.map(({ html }) => `${name}, ${size}: ${id} in ${html}`)),
+      violations.flatMap(({ id, nodes }) => nodes.map(({ html }) => `${name}, ${size}: ${id} in ${html}`)),
       [],
     );
   }

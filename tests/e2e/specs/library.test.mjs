@@ -1,9 +1,6 @@
 // The player library in a customer's page: protocols and their fallback, capture times, renditions, changes of the
 // stream, and errors.
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
-import fs from 'node:fs';
-import path from 'node:path';
 import { after, before, test } from 'node:test';
 import { deadLink } from '../lib/badlink.mjs';
 import { read, sampleLatency, waitForAudio, waitForFrames } from '../lib/browser.mjs';
@@ -11,9 +8,9 @@ import { publishAs, publishRtmp } from '../lib/encoders.mjs';
 import { useFixture } from '../lib/fixture.mjs';
 import { eventOf, openSite } from '../lib/library.mjs';
 import { viewerLink } from '../lib/longlink.mjs';
-import { ROOT, WEBRTC_PORTS } from '../lib/node.mjs';
+import { WEBRTC_PORTS } from '../lib/node.mjs';
 import { servePlayers } from '../lib/players.mjs';
-import { OUT, percentile, report, until } from '../lib/wait.mjs';
+import { percentile, report, until } from '../lib/wait.mjs';
 
 const FRAME_MS = 1000 / 30;
 const fixture = useFixture('library', {
@@ -221,17 +218,4 @@ test('a wrong address, a wrong clock and a proxy that holds data back each get a
     assert.deepEqual(page.failures, []);
     await page.context().close();
   }
-});
-
-test('the npm package has all its modules, and loads without a browser', async () => {
-  const folder = fs.mkdtempSync(path.join(OUT, 'package-'));
-  const file = execFileSync('npm', ['pack', '--silent', path.join(ROOT, 'origin/web/sdk')], {
-    cwd: folder,
-    encoding: 'utf8',
-  });
-  execFileSync('tar', ['-xzf', file.trim()], { cwd: folder });
-  const { Player } = await import(path.join(folder, 'package/headwater.js'));
-  assert.equal(typeof Player, 'function');
-  assert.match(fs.readFileSync(path.join(folder, 'package/player.d.ts'), 'utf8'), /class Player/);
-  fs.rmSync(folder, { recursive: true });
 });

@@ -174,7 +174,7 @@ test('the publisher page reads its settings from the URL and shows a refusal', a
   assert.equal(await page.locator('#fps').inputValue(), '25');
   const size = await until('the preview has a frame', () =>
     page.evaluate(() => {
-      const { videoWidth: w, videoHeight: h } = document.querySelector('video');
+      const { videoWidth: w, videoHeight: h } = document.querySelector('headwater-publisher').video;
       return w && [w, h];
     }),
   );

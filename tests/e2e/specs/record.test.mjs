@@ -188,7 +188,10 @@ test('many broadcasts are complete after an outage of the storage, and clips are
 
   const page = await open(fixture.browser, 'recordings', `${other.url}/recordings`);
   await page.getByRole('button', { name: 'Play' }).first().click();
-  await page.waitForFunction(() => document.querySelector('video').currentTime > 1);
+  await page.waitForFunction(() => {
+    const { mediaTime, seekable } = document.querySelector('headwater-player');
+    return seekable && mediaTime > seekable.start + 1000;
+  });
   await page.screenshot({ path: `${OUT}/recordings.png` });
   await page.context().close();
 });

@@ -1,6 +1,5 @@
 // The built-in pages on a node with access control: tokens in their address, the overview's sign-in, and HTTP/3.
 import assert from 'node:assert/strict';
-import { createHmac } from 'node:crypto';
 import path from 'node:path';
 import { test } from 'node:test';
 import { launch, open, read, waitForFrames } from '../lib/browser.mjs';
@@ -8,25 +7,17 @@ import { certificateFor } from '../lib/certificate.mjs';
 import { publishPattern, useFixture } from '../lib/fixture.mjs';
 import { ports } from '../lib/node.mjs';
 import { checkScreen } from '../lib/screens.mjs';
+import { KEYS, sign } from '../lib/tokens.mjs';
 import { OUT, until } from '../lib/wait.mjs';
 
 const STREAM = 'paid/show';
-const SECRET = 'a-secret-that-only-this-test-uses-0123456789';
 const PASSWORD = 'pässword: ✓';
 const PLAYERS = ['whep', 'hls'];
-/** Long enough for a shared pass. */
-const WEEK_S = 7 * 24 * 3600;
 /** Long enough for both players to start on a slow machine. */
 const SHORT_S = 10;
 /** The node's own machine needs no sign-in, unless it is behind a proxy. */
 const REMOTE = { extraHTTPHeaders: { 'x-forwarded-for': '192.0.2.7' } };
 
-function sign(claims, seconds = WEEK_S) {
-  const encode = (value) => Buffer.from(JSON.stringify(value)).toString('base64url');
-  const exp = Math.ceil(Date.now() / 1000) + seconds;
-  const signed = `${encode({ alg: 'HS256', typ: 'JWT', kid: 'k' })}.${encode({ ...claims, exp })}`;
-  return `${signed}.${createHmac('sha256', SECRET).update(signed).digest('base64url')}`;
-}
 const viewerToken = (seconds) => sign({ play: [STREAM] }, seconds);
 
 const tls = certificateFor('127.0.0.1');
@@ -34,7 +25,7 @@ const tlsHost = `127.0.0.1:${await ports()}`;
 
 const fixture = useFixture('tokens', {
   env: {
-    HEADWATER_AUTH__KEYS: `[{id="k",secret="${SECRET}"}]`,
+    ...KEYS,
     HEADWATER_AUTH__USERS: `[{name="ops",password="${PASSWORD}",admin=true}]`,
     HEADWATER_HTTP__TLS__LISTEN: tlsHost,
     ...tls.env,

@@ -1,0 +1,166 @@
+// The playlists of a recording, a clip or a live stream's past. They are loaded once, and then only what is new.
+import { PlayerError } from './errors.js';
+import { Pass } from './pass.js';
+import { parsePlaylist, parseRecorded } from './playlist.js';
+import { hasStatus, readBody } from './request.js';
+import { firstOf } from './waiting.js';
+
+/** @import { Listing, RecordedTrack, Segment } from './playlist.js' */
+/** @import { Route } from './route.js' */
+/** @import { Token } from './token.js' */
+/** @import { Selection } from './types.js' */
+
+/** A storage may be slow, and the node waits 15 s for its turn to read. */
+const ARCHIVE_TIMEOUT_MS = 30_000;
+const FAR_MS = 24 * 3600_000;
+
+/** @param {number} time */
+const stamp = (time) => new Date(time).toISOString();
+
+/**
+ * A stream's recordings from `from` on.
+ * @param {string} stream
+ * @param {number} from
+ * @param {number} now
+ * @returns {Selection}
+ */
+export const pastOf = (stream, from, now) => ({
+  path: `/vod/${stream}/clip.m3u8`,
+  query: { from: stamp(from), to: stamp(now + FAR_MS) },
+});
+
+export class Archive {
+  /**
+   * The video, if there is one, and the audio tracks. Empty until `load` has resolved.
+   * @type {RecordedTrack[]}
+   */
+  tracks = [];
+  #selection;
+  #route;
+  #token;
+  #pass = new Pass();
+  #closed = new AbortController();
+  /** @type {Map<RecordedTrack, Listing>} */
+  #listings = new Map();
+  /**
+   * Requests in flight, which outlast the attempt that began them: a viewer may seek several times a second.
+   * @type {Map<RecordedTrack | null, Promise<void>>}
+   */
+  #loading = new Map();
+
+  /**
+   * @param {Selection} selection
+   * @param {Route} route
+   * @param {Token} token
+   */
+  constructor(selection, route, token) {
+    this.#selection = selection;
+    this.#route = route;
+    this.#token = token;
+    this.#pass.follow(token, () => this.#firstPlaylist(), this.#closed.signal);
+  }
+
+  close() {
+    this.#closed.abort();
+  }
+
+  /** The capture times that it covers; null until the first track is listed. */
+  get range() {
+    const { segments = [] } = this.#listings.get(this.tracks[0]) ?? {};
+    const [first, last] = [segments.at(0), segments.at(-1)];
+    if (!first || !last) return null;
+    // A clip's first segment begins at a keyframe before it. A query has turned a zone's plus into a space.
+    const from = Date.parse(this.#selection.query.from?.replace(' ', '+')) || 0;
+    return { start: Math.max(first.wall, from), end: last.wall + last.durationMs };
+  }
+
+  async load() {
+    if (this.tracks.length > 0) return;
+    await this.#once(null, async () => {
+      const text = await this.#firstPlaylist();
+      if (!text.startsWith('#EXTM3U')) throw new PlayerError('bad-address', 'the answer is not a playlist');
+      this.tracks = parseRecorded(text, this.#selection.path);
+    });
+  }
+
+  /** @param {RecordedTrack} track */
+  async listing(track) {
+    if (!this.#listings.has(track)) await this.extend(track);
+    return /** @type {Listing} */ (this.#listings.get(track));
+  }
+
+  /**
+   * Lists what has been recorded since.
+   * @param {RecordedTrack} track
+   */
+  extend(track) {
+    return this.#once(track, async () => {
+      const listing = this.#listings.get(track);
+      const last = listing?.segments.at(-1);
+      if (!listing || !last) {
+        this.#listings.set(track, await this.#list(track.path));
+        return;
+      }
+      const [path, search] = track.path.split('?');
+      const whole = new URLSearchParams(search);
+      const [from, to] = [last.wall + last.durationMs / 2, whole.get('to') ?? stamp(last.wall + FAR_MS)];
+      const tail = await this.#list(`${path}?${new URLSearchParams({ from: stamp(from), to })}`);
+      const fresh = tail.segments.filter(({ wall }) => wall > from);
+      const own = fresh.filter(({ uri, isGap }) => isGap || uri.startsWith(whole.get('recording') ?? ''));
+      for (const segment of own) listing.segments.push(segment);
+      // Another recording has begun.
+      listing.isComplete = tail.isComplete || own.length < fresh.length;
+    });
+  }
+
+  /**
+   * A segment or an init section.
+   * @param {RecordedTrack} track
+   * @param {Segment['uri']} uri
+   * @param {AbortSignal} signal
+   */
+  file({ path }, uri, signal) {
+    return this.#get(path.slice(0, path.lastIndexOf('/', path.indexOf('?')) + 1) + uri, signal);
+  }
+
+  /**
+   * @param {RecordedTrack | null} key
+   * @param {() => Promise<void>} load
+   */
+  #once(key, load) {
+    const loading = this.#loading.get(key) ?? load().finally(() => this.#loading.delete(key));
+    this.#loading.set(key, loading);
+    return loading;
+  }
+
+  async #firstPlaylist() {
+    const [{ path, query }, token] = [this.#selection, this.#token.value];
+    try {
+      return await this.#text(`${path}?${new URLSearchParams({ ...query, ...(token && { token }) })}`);
+    } catch (error) {
+      throw hasStatus(error, 400, 404, 422, 500)
+        ? new PlayerError('no-recording', String(Object(error).message))
+        : error;
+    }
+  }
+
+  /** @param {string} path */
+  async #list(path) {
+    const text = await this.#text(path);
+    return { segments: parsePlaylist(text).segments, isComplete: text.includes('#EXT-X-ENDLIST') };
+  }
+
+  /** @param {string} path */
+  async #text(path) {
+    return new TextDecoder().decode(await this.#get(path, this.#closed.signal));
+  }
+
+  /**
+   * @param {string} path
+   * @param {AbortSignal} signal
+   */
+  async #get(path, signal) {
+    const until = firstOf([signal, AbortSignal.timeout(ARCHIVE_TIMEOUT_MS)]);
+    return readBody(await this.#route.request(this.#pass.apply(path), { signal: until }));
+  }
+}

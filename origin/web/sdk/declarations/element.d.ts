@@ -1,0 +1,3 @@
+// The types of `@headwater/player/element`.
+export type * from './headwater.js';
+export { HeadwaterPlayer } from './headwater.js';

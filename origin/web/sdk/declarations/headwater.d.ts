@@ -1,0 +1,1228 @@
+declare const MESSAGES: {
+	"bad-address": string;
+	"insecure-source": string;
+	"token-required": string;
+	"token-expired": string;
+	"token-invalid": string;
+	"no-token": string;
+	"not-allowed": string;
+	"payment-required": string;
+	"no-licence": string;
+	kicked: string;
+	unsupported: string;
+	"not-live": string;
+	"stream-ended": string;
+	"no-recording": string;
+	"no-rewind": string;
+	unreachable: string;
+	"media-unreachable": string;
+	overloaded: string;
+	"playback-failed": string;
+	"autoplay-blocked": string;
+	"slow-connection": string;
+	"wrong-clock": string;
+	"no-answer": string;
+	"not-connected": string;
+};
+/** @typedef {keyof typeof MESSAGES} ErrorCode */
+/** The `detail` of a player's or a room's `error` event. */
+export class PlayerError extends Error {
+	/**
+	 * @param {ErrorCode} code
+	 * @param {string} reason the technical cause
+	 */
+	constructor(code: ErrorCode, reason?: string);
+	/** Whether the player has stopped. */
+	fatal: boolean;
+	/**
+	 * With `payment-required`, where the viewer can pay.
+	 * @type {string | null}
+	 */
+	url: string | null;
+	code: "not-allowed" | "unreachable" | "bad-address" | "insecure-source" | "token-required" | "token-expired" | "token-invalid" | "no-token" | "payment-required" | "no-licence" | "kicked" | "unsupported" | "not-live" | "stream-ended" | "no-recording" | "no-rewind" | "media-unreachable" | "overloaded" | "playback-failed" | "autoplay-blocked" | "slow-connection" | "wrong-clock" | "no-answer" | "not-connected";
+	reason: string;
+}
+export type ErrorCode = keyof typeof MESSAGES;
+declare class Servers {
+	/**
+	 * @param {string} home base URL of the node that names the others
+	 * @param {string[]} given base URLs to use instead of that node and its cluster
+	 */
+	constructor(home: string, given?: string[]);
+	list: Server[];
+	get several(): boolean;
+	/**
+	 * Adds new nodes in random order, so that a failed node's viewers spread over the others. Nodes
+	 * in the region of the node that lists them come first.
+	 * @param {NonNullable<PageStatus['nodes']>} nodes
+	 * @param {string} from base URL of the node that lists them
+	 */
+	merge(nodes: NonNullable<PageStatus["nodes"]>, from?: string): void;
+	#private;
+}
+type Server = {
+	/**
+	 * base URL without a trailing slash
+	 */
+	url: string;
+	name: string;
+	/**
+	 * when a probe last failed
+	 */
+	failedAt: number;
+	/**
+	 * when it last refused or failed a request
+	 */
+	refusedAt: number;
+	inOtherRegion?: boolean | undefined;
+	/**
+	 * the probe in flight
+	 */
+	probe?: Promise<boolean> | null | undefined;
+};
+declare class Route {
+	/**
+	 * @param {Servers} servers
+	 * @param {() => void} onChange
+	 */
+	constructor(servers: Servers, onChange?: () => void);
+	/** Number of node switches. */
+	moves: number;
+	/**
+	 * The last switch. `inOrder` is true if the old node was draining and still serving.
+	 * @type {{from: Server, at: number, inOrder: boolean} | null}
+	 */
+	moved: {
+		from: Server;
+		at: number;
+		inOrder: boolean;
+	} | null;
+	/** True if no node answered in the last round of probes. */
+	allDown: boolean;
+	/**
+	 * Media that is not reported through `noteActivity`: `progress` changes while it arrives, and `onSilence` is called
+	 * when it has stopped although it `isSteady`.
+	 * @type {{progress: () => number | null, isSteady: () => boolean, onSilence: () => void} | null}
+	 */
+	media: {
+		progress: () => number | null;
+		isSteady: () => boolean;
+		onSilence: () => void;
+	} | null;
+	get server(): Server;
+	get several(): boolean;
+	/** Aborted when the player leaves the current node. */
+	get leaving(): AbortSignal;
+	/** The other nodes, except those that failed recently. */
+	otherServers(): Server[];
+	/**
+	 * If the current node is draining, a ready node that is not in `tried`; otherwise null.
+	 * @param {Set<Server>} tried
+	 */
+	successor(tried: Set<Server>): Promise<Server | null>;
+	/**
+	 * Switches to `server`, from which the player already receives the stream.
+	 * @param {Server} server
+	 * @param {boolean} inOrder whether the old node is still serving
+	 */
+	moveTo(server: Server, inOrder?: boolean): void;
+	start(): void;
+	stop(): void;
+	/** Records that the node has sent something. */
+	noteActivity(): void;
+	/** Marks a request as pending until the returned function is called. */
+	trackRequest(): () => void;
+	/**
+	 * Finds a node that answers and switches to it: the current one if it is up and not `unwanted`,
+	 * otherwise the next. Resolves with null if the player stops meanwhile.
+	 * @param {Server | null} unwanted
+	 */
+	findServer(unwanted?: Server | null): Promise<Server | null>;
+	/**
+	 * Fetches `path` from the current node, with failover.
+	 * @param {string} path
+	 * @param {RequestInit} options
+	 */
+	request(path: string, options?: RequestInit): Promise<Response>;
+	#private;
+}
+interface Listens<Events> {
+	addEventListener<Type extends keyof Events & string>(type: Type, listener: (event: CustomEvent<Events[Type]>) => void, options?: boolean | AddEventListenerOptions): void;
+	removeEventListener<Type extends keyof Events & string>(type: Type, listener: (event: CustomEvent<Events[Type]>) => void, options?: boolean | EventListenerOptions): void;
+}
+type Emitter<Events> = Listens<Events> & EventTarget;
+/** A token, or a function that gives a fresh one whenever it is called. */
+export type TokenSource = string | null | undefined | (() => Promise<string | null> | string | null);
+/** Capture times, in milliseconds since 1970. */
+export interface TimeRange {
+	start: number;
+	end: number;
+}
+interface ClusterNode {
+	name: string;
+	role: string;
+	region: string;
+	state: string;
+	/** Base URLs. */
+	http?: string[];
+}
+interface PageStatus {
+	/** Null if the stream is not on the node that responds. */
+	state: string | null;
+	/** The clock of the stream's owner. */
+	time: string;
+	target_latency_ms: number | null;
+	has_video: boolean;
+	/** Those of the audio tracks, the default first. */
+	languages?: string[];
+	/** The start of the running recording. */
+	recorded_from?: string | null;
+	/** Until the request's token expires. */
+	access_left_ms?: number | null;
+	/** Whether WebRTC players keep an idle session at a second node. */
+	standby?: boolean;
+	has_ads: boolean;
+	slate: string | null;
+	preview: (Offer & {
+		left_ms: number;
+	}) | null;
+	/** Only for publishers. `id` is a prefix; `sending` is null for a session on another node. */
+	publisher: {
+		id: string;
+		sending: boolean | null;
+	} | null;
+	/** Only with `?nodes=1`. `this` marks the node that responds. */
+	nodes?: (ClusterNode & {
+		this: boolean;
+	})[];
+}
+interface Offer {
+	reason: string;
+	url: string | null;
+}
+export interface Ad {
+	duration_ms: number;
+	hls: string | null;
+	mp4: string | null;
+	/** The advertiser's page. */
+	link: string | null;
+	/** VAST events, each with a URL to request. */
+	trackers: [
+		string,
+		string
+	][];
+}
+export interface LicenceServer {
+	url?: string;
+	headers?: Record<string, string>;
+	/** The URL of the server's certificate, which FairPlay needs. */
+	certificate?: string;
+}
+export interface PlayerOptions {
+	/** `https://HOST/STREAM`, or the address of a recording or a clip. */
+	src: string;
+	token?: TokenSource;
+	/** The audio language, such as `de`; by default the stream's first. */
+	language?: string | null;
+	/** How many milliseconds a viewer may go back in a stream that is recorded; by default two hours. */
+	dvr?: number | null;
+	protocol?: "auto" | "webrtc" | "http";
+	/** Milliseconds; by default the node's `[play] target_latency`. */
+	targetLatency?: number | null;
+	/** `auto`, or the highest resolution to play, such as `360p`. */
+	quality?: string;
+	/** Base URLs of the nodes to play from; by default those that the node names. */
+	servers?: string[];
+	/** Adds CMCD to media requests too. Caches must leave it out of their key. */
+	cmcd?: boolean;
+	/** Licence servers or their URLs by key system, such as `com.widevine.alpha`. By default the node's ClearKey. */
+	drm?: Record<string, LicenceServer | string>;
+}
+export type PlayerState = "idle" | "connecting" | "waiting" | "playing" | "paused" | "buffering" | "away" | "reconnecting" | "ended" | "locked" | "failed";
+/** A layer or rendition of the video. */
+export interface Quality {
+	width: number;
+	height: number;
+	/** Bits per second. */
+	bitrate: number;
+}
+/** What an engine measures. A field is absent or null if unknown. */
+export interface MediaStats {
+	/** Bits per second. */
+	bitrate?: number | null;
+	fps?: number | null;
+	width?: number | null;
+	height?: number | null;
+	codec?: string | null;
+	audioCodec?: string | null;
+	frames?: number;
+	dropped?: number | null;
+	bufferMs?: number | null;
+	rttMs?: number | null;
+	// WebRTC only.
+	lost?: number;
+	received?: number;
+	/** Packets arrive, but so many are lost that only keyframes are shown. */
+	keyframesOnly?: boolean;
+	// HTTP only.
+	throughput?: number | null;
+	rate?: number;
+}
+export interface PlayerStats extends MediaStats {
+	protocol: Engine["name"] | null;
+	/** The name of the node. */
+	node: string | null;
+	latencyMs: number | null;
+	targetMs: number | null;
+	startupMs: number | null;
+	stalls: number;
+	reconnects: number;
+}
+/** The `detail` of each of a player's events. */
+export interface PlayerEvents {
+	state: {
+		state: PlayerState;
+		message: string;
+	};
+	latency: {
+		latency: number;
+		target: number | null;
+	};
+	quality: {
+		width: number;
+		height: number;
+		reason: "highest" | "chosen" | "connection";
+		qualities: Quality[];
+	};
+	/** Twice a second, and at each seek. */
+	time: {
+		position: number | null;
+		seekable: TimeRange | null;
+		live: boolean;
+	};
+	language: {
+		language: string | null;
+		languages: string[];
+	};
+	error: PlayerError;
+	ad: {
+		event: string;
+		id: string;
+		ad: Ad;
+	};
+	report: PlayerStats & {
+		cmcd: string;
+	};
+}
+interface Measurement {
+	stats: MediaStats;
+	/** Null until media flows. */
+	state: "playing" | "buffering" | "away" | null;
+}
+interface Engine {
+	readonly name: "webrtc" | "http" | "native";
+	/** Plays until a new attempt is needed. Throws why, unless that is routine. */
+	play(signal: AbortSignal): Promise<void>;
+	close(): void;
+	/** The capture time of a presented frame, or else of the current one. Undefined for another engine's frame. */
+	captureTime(frame: VideoFrameCallbackMetadata | null): number | null | undefined;
+	/** Called twice a second, with the latency since the last call. */
+	measure(latencyMs: number | null): Promise<Measurement>;
+	qualities(): Promise<Quality[]>;
+	/** Moves to a capture time, if it can without a new attempt. */
+	seek?(time: number): boolean;
+	/** Applies a changed `maxHeight`. */
+	chooseQuality(): void;
+}
+export interface RoomOptions {
+	/** `https://HOST/STREAM`. */
+	src: string;
+	token?: TokenSource;
+	/** For rooms that take guests. */
+	name?: string | null;
+	servers?: string[];
+	/** A `Player` or `<headwater-player>` whose video the messages wait for. */
+	player?: EventTarget & {
+		state: PlayerState;
+		mediaTime: number | null;
+	};
+	/** The kinds that do not wait; by default `lot`, `bid`, `sale`, `standing`, `retraction`, `book` and `slow-mode`. */
+	immediate?: string[];
+}
+export type RoomState = "connecting" | "open" | "reconnecting" | "failed" | "closed";
+/** `docs/rooms.md` lists each kind's members. */
+export interface RoomMessage {
+	kind: string;
+	cursor: string;
+	time: number;
+	[member: string]: any;
+}
+/** The `detail` of each of a room's events. */
+export interface RoomEvents {
+	state: {
+		state: RoomState;
+	};
+	error: PlayerError;
+	/** Any of the following. */
+	message: RoomMessage;
+	/** The room's state and recent history come again. */
+	reset: RoomMessage;
+	/** Outside a sale, a lot has fewer members. */
+	lot: RoomMessage & Lot;
+	sale: RoomMessage & Sale;
+	standing: RoomMessage & Standing;
+	retraction: RoomMessage & Retraction;
+	bid: RoomMessage & {
+		seq: number;
+		lot: string;
+		subject: string;
+		amount: number;
+	};
+	chat: RoomMessage & {
+		subject: string | null;
+		text: string;
+	};
+	question: RoomMessage & {
+		question: string;
+		subject: string | null;
+		text: string;
+		votes: number;
+	};
+	[kind: string]: any;
+}
+export interface Receipt extends RoomMessage {
+	id: string;
+	accepted: boolean;
+	reason?: string;
+	detail?: string;
+	/** An accepted bid's or vote's place in the log. */
+	seq?: number;
+	hash?: string;
+	/** A compact JWS over `room`, `seq` and `hash`. */
+	signature?: string;
+}
+/** A `sale` message: the terms, and where the sale is. Amounts are minor units. */
+export interface Sale {
+	/** Its number in the room, from 1. Lots and standings with a lower one are an earlier sale's. */
+	sale: number;
+	title: string | null;
+	currency: string;
+	/** The currency's number of decimals. */
+	decimals: number;
+	increments: {
+		from: number;
+		step: number;
+	}[];
+	/** In milliseconds. */
+	extend_by: number | null;
+	/** Each percentage applies to the part of the hammer price in its band. */
+	premium: {
+		from: number;
+		percent: number;
+	}[];
+	/** It stays on a lot after its hammer. */
+	current: string | null;
+	/** The number of lots. */
+	lots: number;
+	/** Changes when the catalogue must be fetched again. */
+	catalogue: number;
+	/** When the room got its first terms. */
+	began_at: number;
+	/** Bids and receipts with a lower `seq` are an earlier sale's. */
+	first_seq: number;
+}
+export type BidSource = "online" | "floor" | "phone" | "max";
+/** A lot of a sale, in a `lot` message or in the catalogue. */
+export interface Lot {
+	/** The number of its sale. */
+	sale: number;
+	lot: string;
+	title: string;
+	description: string | null;
+	image: string | null;
+	estimate_low: number | null;
+	estimate_high: number | null;
+	start: number;
+	opens_at: number | null;
+	closes_at: number | null;
+	state: "waiting" | "open" | "closed";
+	outcome: "sold" | "unsold" | "withdrawn" | null;
+	/** `start` until there is a bid. */
+	price: number;
+	/** A paddle, or `floor` for an unnamed bidder in the saleroom. */
+	leader: string | null;
+	source: BidSource | null;
+	/** The leading bid's `seq`. */
+	bid: number | null;
+	bids: number;
+	minimum: number;
+	increment: number;
+	reserve_met: boolean;
+	warning: boolean;
+	currency: string;
+	extend_by: number | null;
+	/** The buyer's premium, once it is sold. */
+	premium: number | null;
+	/** Of two versions of a lot, the higher is newer. */
+	revision: number;
+}
+/** A `standing` message: this client's part in a lot. */
+export interface Standing {
+	sale: number;
+	lot: string;
+	leading: boolean;
+	max: number | null;
+	won: boolean;
+}
+/** A `retraction` message. */
+export interface Retraction {
+	seq: number;
+	lot: string;
+	/** The `seq` of each bid that no longer stands. */
+	bids: number[];
+}
+declare const Player_base: new () => Emitter<PlayerEvents>;
+/** Plays a stream, a recording or a clip on a video element. */
+export class Player extends Player_base {
+	/**
+	 * @param {HTMLVideoElement} video
+	 * @param {PlayerOptions} options
+	 */
+	constructor(video: HTMLVideoElement, options: PlayerOptions);
+	/** @type {PlayerState} */
+	state: PlayerState;
+	/** What to tell the viewer about the state. */
+	message: string;
+	/**
+	 * The last error, until playback resumes.
+	 * @type {PlayerError | null}
+	 */
+	error: PlayerError | null;
+	/**
+	 * Milliseconds from capture to screen.
+	 * @type {number | null}
+	 */
+	latency: number | null;
+	/**
+	 * The video's layers or renditions, largest first.
+	 * @type {Quality[]}
+	 */
+	qualities: Quality[];
+	/** @type {Route | null} */
+	route: Route | null;
+	video: HTMLVideoElement;
+	/** The ad on screen, with the element that plays it. */
+	get ad(): {
+		video: HTMLVideoElement;
+		duration_ms: number;
+		hls: string | null;
+		mp4: string | null;
+		link: string | null;
+		trackers: [
+			string,
+			string
+		][];
+	} | null;
+	get running(): boolean;
+	/** The capture time of the frame on screen, in milliseconds since 1970 by the stream's clock. */
+	get mediaTime(): number | null;
+	/** Whether `src` is a recording or a clip. */
+	get recorded(): boolean;
+	/** False for a recording, and while the viewer has gone back. */
+	get live(): boolean;
+	/** The capture times that `seek` reaches; null if there are none, or until they are known. */
+	get seekable(): TimeRange | null;
+	/** Like `mediaTime`, but a seek changes it at once. */
+	get position(): number | null;
+	/** The audio languages to choose from. */
+	get languages(): string[];
+	set language(language: string | null);
+	/** The audio language. One that the stream lacks is remembered, and its default plays. */
+	get language(): string | null;
+	/** The stream's clock, in milliseconds since 1970. */
+	get time(): number;
+	/** @returns {PlayerStats} */
+	get stats(): PlayerStats;
+	set quality(quality: string);
+	/** `auto`, or the highest resolution to play, such as `360p`. */
+	get quality(): string;
+	/**
+	 * A fresh one of the same subject prolongs the session. A player that was refused starts again.
+	 * @param {TokenSource} token
+	 */
+	set token(token: TokenSource);
+	/** @returns {string | null} */
+	get token(): string | null;
+	/** The address of a live stream's newest keyframe; null for a recording, and if `src` or the token is faulty. */
+	thumbnail(): Promise<string | null>;
+	/**
+	 * Goes to the nearest time in `seekable`. The last seconds of a live stream mean live.
+	 * @param {number | Date | string} time a capture time, like `mediaTime`
+	 */
+	seek(time: number | Date | string): void;
+	/** Returns to live, by the protocol that played before. */
+	goLive(): void;
+	/** Starts, or resumes after a pause. A recording that has ended starts again. */
+	play(): void;
+	/** Keeps the last frame on screen. A live stream is disconnected, and resumes live. */
+	pause(): void;
+	/** Disconnects, and clears the screen. */
+	stop(): void;
+	/** Asks the node for `qualities` again, as when a menu opens. */
+	refreshQualities(): Promise<void>;
+	#private;
+}
+declare class Controls {
+	/** @param {HTMLElement & {play(): void, quality: string, language: string | null}} host */
+	constructor(host: HTMLElement & {
+		play(): void;
+		quality: string;
+		language: string | null;
+	});
+	video: HTMLVideoElement;
+	/** @param {Player} player */
+	attach(player: Player): void;
+	set texts(texts: Partial<{
+		"bad-address": string;
+		"insecure-source": string;
+		"token-required": string;
+		"token-expired": string;
+		"token-invalid": string;
+		"no-token": string;
+		"not-allowed": string;
+		"payment-required": string;
+		"no-licence": string;
+		kicked: string;
+		unsupported: string;
+		"not-live": string;
+		"stream-ended": string;
+		"no-recording": string;
+		"no-rewind": string;
+		unreachable: string;
+		"media-unreachable": string;
+		overloaded: string;
+		"playback-failed": string;
+		"autoplay-blocked": string;
+		"slow-connection": string;
+		"wrong-clock": string;
+		"no-answer": string;
+		"not-connected": string;
+		connecting: string;
+		reconnecting: string;
+		buffering: string;
+		paused: string;
+		away: string;
+		player: string;
+		video: string;
+		recording: string;
+		start: string;
+		play: string;
+		pause: string;
+		replay: string;
+		mute: string;
+		unmute: string;
+		muted: string;
+		unmuted: string;
+		"audio-on": string;
+		"audio-only": string;
+		volume: string;
+		live: string;
+		latency: string;
+		"go-live": string;
+		time: string;
+		behind: string;
+		elapsed: string;
+		language: string;
+		quality: string;
+		auto: string;
+		"auto-highest": string;
+		"auto-connection": string;
+		"auto-chosen": string;
+		pip: string;
+		"leave-pip": string;
+		fullscreen: string;
+		"leave-fullscreen": string;
+		pay: string;
+		ad: string;
+		"ad-link": string;
+	}>);
+	/** Those that replace the English ones. */
+	get texts(): Partial<{
+		"bad-address": string;
+		"insecure-source": string;
+		"token-required": string;
+		"token-expired": string;
+		"token-invalid": string;
+		"no-token": string;
+		"not-allowed": string;
+		"payment-required": string;
+		"no-licence": string;
+		kicked: string;
+		unsupported: string;
+		"not-live": string;
+		"stream-ended": string;
+		"no-recording": string;
+		"no-rewind": string;
+		unreachable: string;
+		"media-unreachable": string;
+		overloaded: string;
+		"playback-failed": string;
+		"autoplay-blocked": string;
+		"slow-connection": string;
+		"wrong-clock": string;
+		"no-answer": string;
+		"not-connected": string;
+		connecting: string;
+		reconnecting: string;
+		buffering: string;
+		paused: string;
+		away: string;
+		player: string;
+		video: string;
+		recording: string;
+		start: string;
+		play: string;
+		pause: string;
+		replay: string;
+		mute: string;
+		unmute: string;
+		muted: string;
+		unmuted: string;
+		"audio-on": string;
+		"audio-only": string;
+		volume: string;
+		live: string;
+		latency: string;
+		"go-live": string;
+		time: string;
+		behind: string;
+		elapsed: string;
+		language: string;
+		quality: string;
+		auto: string;
+		"auto-highest": string;
+		"auto-connection": string;
+		"auto-chosen": string;
+		pip: string;
+		"leave-pip": string;
+		fullscreen: string;
+		"leave-fullscreen": string;
+		pay: string;
+		ad: string;
+		"ad-link": string;
+	}>;
+	/** The element whose audio the viewer hears. */
+	get audible(): HTMLVideoElement;
+	togglePlay(): void;
+	toggleMute(): void;
+	/** @param {number} volume from 0 to 1 */
+	setVolume(volume: number): void;
+	toggleFullscreen(): void;
+	togglePictureInPicture(): void;
+	/**
+	 * Moves in time, and returns whether the player can.
+	 * @param {number} seconds
+	 */
+	skip(seconds: number): boolean;
+	#private;
+}
+/** By a control's name, a state or an error's code. `{…}` stands for a value. */
+export const PLAYER_TEXTS: {
+	"bad-address": string;
+	"insecure-source": string;
+	"token-required": string;
+	"token-expired": string;
+	"token-invalid": string;
+	"no-token": string;
+	"not-allowed": string;
+	"payment-required": string;
+	"no-licence": string;
+	kicked: string;
+	unsupported: string;
+	"not-live": string;
+	"stream-ended": string;
+	"no-recording": string;
+	"no-rewind": string;
+	unreachable: string;
+	"media-unreachable": string;
+	overloaded: string;
+	"playback-failed": string;
+	"autoplay-blocked": string;
+	"slow-connection": string;
+	"wrong-clock": string;
+	"no-answer": string;
+	"not-connected": string;
+	connecting: string;
+	reconnecting: string;
+	buffering: string;
+	paused: string;
+	away: string;
+	player: string;
+	video: string;
+	recording: string;
+	start: string;
+	play: string;
+	pause: string;
+	replay: string;
+	mute: string;
+	unmute: string;
+	muted: string;
+	unmuted: string;
+	"audio-on": string;
+	"audio-only": string;
+	volume: string;
+	live: string;
+	latency: string;
+	"go-live": string;
+	time: string;
+	behind: string;
+	elapsed: string;
+	language: string;
+	quality: string;
+	auto: string;
+	"auto-highest": string;
+	"auto-connection": string;
+	"auto-chosen": string;
+	pip: string;
+	"leave-pip": string;
+	fullscreen: string;
+	"leave-fullscreen": string;
+	pay: string;
+	ad: string;
+	"ad-link": string;
+};
+export type PlayerTexts = typeof PLAYER_TEXTS;
+declare const HeadwaterPlayer_base: new () => Listens<PlayerEvents> & HTMLElement;
+export class HeadwaterPlayer extends HeadwaterPlayer_base {
+	static observedAttributes: string[];
+	ui: Controls;
+	/** @type {Player | null} */
+	player: Player | null;
+	get video(): HTMLVideoElement;
+	get state(): PlayerState;
+	get error(): PlayerError | null;
+	get mediaTime(): number | null;
+	get latency(): number | null;
+	get stats(): PlayerStats | null;
+	set src(src: string);
+	get src(): string;
+	get live(): boolean;
+	get seekable(): TimeRange | null;
+	get position(): number | null;
+	get languages(): string[];
+	set language(language: string | null);
+	/** @returns {string | null} */
+	get language(): string | null;
+	set poster(poster: string);
+	/** An image's address, or `none`. By default a player that does not start by itself shows the thumbnail. */
+	get poster(): string;
+	set texts(texts: Partial<PlayerTexts>);
+	/** @returns {Partial<PlayerTexts>} */
+	get texts(): Partial<PlayerTexts>;
+	set token(token: TokenSource);
+	/** @returns {TokenSource} */
+	get token(): TokenSource;
+	set quality(quality: string);
+	get quality(): string;
+	set controls(controls: string);
+	get controls(): string;
+	set drm(drm: Record<string, string | LicenceServer> | undefined);
+	get drm(): Record<string, string | LicenceServer> | undefined;
+	set muted(muted: boolean);
+	get muted(): boolean;
+	play(): void;
+	pause(): void;
+	/** @param {number | Date | string} time a capture time, like `mediaTime` */
+	seek(time: number | Date | string): void;
+	goLive(): void;
+	connectedCallback(): void;
+	disconnectedCallback(): void;
+	/**
+	 * @param {string} name
+	 * @param {string | null} before
+	 * @param {string | null} value
+	 */
+	attributeChangedCallback(name: string, before: string | null, value: string | null): void;
+	#private;
+}
+declare const PUBLISHER_MESSAGES: {
+	"bad-address": string;
+	"insecure-source": string;
+	"insecure-page": string;
+	unsupported: string;
+	"permission-denied": string;
+	"screen-denied": string;
+	"device-busy": string;
+	"device-missing": string;
+	"no-camera": string;
+	"no-microphone": string;
+	"camera-unplugged": string;
+	"microphone-unplugged": string;
+	"no-frames": string;
+	"device-suspended": string;
+	"capture-failed": string;
+	"token-required": string;
+	"token-expired": string;
+	"token-invalid": string;
+	"no-token": string;
+	"not-allowed": string;
+	"stream-busy": string;
+	"taken-over": string;
+	kicked: string;
+	refused: string;
+	unreachable: string;
+	"media-unreachable": string;
+	"turn-failed": string;
+	overloaded: string;
+	"publishing-failed": string;
+	"weak-uplink": string;
+	"cpu-overloaded": string;
+};
+/** @typedef {keyof typeof PUBLISHER_MESSAGES} PublisherErrorCode */
+/** The `detail` of a publisher's `error` event. */
+export class PublisherError extends Error {
+	/**
+	 * @param {PublisherErrorCode} code
+	 * @param {string} reason the technical cause
+	 */
+	constructor(code: PublisherErrorCode, reason?: string);
+	/** Whether the publisher has stopped. */
+	fatal: boolean;
+	code: "not-allowed" | "stream-busy" | "unreachable" | "bad-address" | "insecure-source" | "token-required" | "token-expired" | "token-invalid" | "no-token" | "kicked" | "unsupported" | "media-unreachable" | "overloaded" | "insecure-page" | "permission-denied" | "screen-denied" | "device-busy" | "device-missing" | "no-camera" | "no-microphone" | "camera-unplugged" | "microphone-unplugged" | "no-frames" | "device-suspended" | "capture-failed" | "taken-over" | "refused" | "turn-failed" | "publishing-failed" | "weak-uplink" | "cpu-overloaded";
+	reason: string;
+}
+export type PublisherErrorCode = keyof typeof PUBLISHER_MESSAGES;
+export interface Encoding {
+	/** `H264`, `VP8`, `VP9` or `AV1`; by default the first of these that the browser sends. */
+	codec?: string;
+	/** Of the camera and the screen, as far as they allow. */
+	width: number;
+	height: number;
+	fps: number;
+	/** Of the video, in bits per second. */
+	bitrate: number;
+	/** Simulcast layers, from 1 to 3. */
+	layers: number;
+	/** `music` is in stereo, at a higher bitrate, and without echo cancellation or noise suppression. */
+	audio: "speech" | "music";
+}
+export interface PublisherOptions extends Partial<Encoding> {
+	/** `https://HOST/STREAM`. */
+	src: string;
+	token?: TokenSource;
+	/** The page's own media. Without it, the publisher opens a camera and a microphone. */
+	stream?: MediaStream | null;
+	/** A device's id, `user` or `environment`; false for none. */
+	camera?: string | false | null;
+	/** A device's id; false for none. */
+	microphone?: string | false | null;
+	/** Base URLs of the origins to publish to; by default those that the node names. */
+	servers?: string[];
+}
+export type PublisherState = "idle" | "connecting" | "live" | "reconnecting" | "failed";
+/** What keeps the video below its settings. */
+export type Limitation = "bandwidth" | "cpu" | null;
+/** A field is absent while there is no connection, and null if unknown. */
+export interface PublisherStats {
+	/** The name of the node. */
+	node?: string;
+	/** Bits per second. */
+	bitrate?: number | null;
+	/** The browser's estimate of the uplink. */
+	availableBitrate?: number | null;
+	fps?: number | null;
+	width?: number | null;
+	height?: number | null;
+	codec?: string | null;
+	audioCodec?: string | null;
+	rttMs?: number | null;
+	encodeMs?: number | null;
+	keyframes?: number | null;
+	plis?: number | null;
+	/** The browser's word for this second. */
+	limited?: string | null;
+	/** Of the packets that retransmission has not saved. */
+	lossPercent?: number | null;
+	/** Of the video's packets. */
+	resentPercent?: number | null;
+	framesSent?: number;
+}
+/** The `detail` of each of a publisher's events. */
+export interface PublisherEvents {
+	state: {
+		state: PublisherState;
+		message: string;
+	};
+	quality: {
+		limitedBy: Limitation;
+		width: number | null;
+		height: number | null;
+	};
+	error: PublisherError;
+	/** The tracks, their muting or the `problems` have changed. */
+	media: {
+		stream: MediaStream;
+		problems: PublisherError[];
+	};
+}
+declare const Publisher_base: new () => Emitter<PublisherEvents>;
+/** Publishes a camera, a screen or a page's own media by WHIP. */
+export class Publisher extends Publisher_base {
+	/** The cameras and the microphones. They have names and ids once the user has allowed one. */
+	static devices(): Promise<{
+		cameras: MediaDeviceInfo[];
+		microphones: MediaDeviceInfo[];
+	}>;
+	/** @param {PublisherOptions} options */
+	constructor(options: PublisherOptions);
+	/** @type {PublisherState} */
+	state: PublisherState;
+	/** What to tell the user about the state. */
+	message: string;
+	/**
+	 * Why it is reconnecting or has failed.
+	 * @type {PublisherError | null}
+	 */
+	error: PublisherError | null;
+	/**
+	 * What is wrong with the devices, the uplink or the CPU now.
+	 * @type {PublisherError[]}
+	 */
+	problems: PublisherError[];
+	/**
+	 * Renewed every second.
+	 * @type {PublisherStats}
+	 */
+	stats: PublisherStats;
+	/**
+	 * Changes options other than `token`, for the next `start`. Undefined restores a default.
+	 * @param {Partial<PublisherOptions>} options
+	 */
+	configure(options: Partial<PublisherOptions>): void;
+	/** What is sent, for a preview. It stays the same object while its tracks change. */
+	get stream(): MediaStream;
+	get running(): boolean;
+	/** Sessions that were lost since `start`. */
+	get reconnects(): number;
+	/** The WHIP session's URL. */
+	get location(): string | null;
+	/** The camera's id. */
+	get camera(): string | null;
+	get microphone(): string | null;
+	get sharingScreen(): boolean;
+	get audio(): "speech" | "music";
+	set audioMuted(isMuted: boolean);
+	/** Viewers get silence. */
+	get audioMuted(): boolean;
+	set videoMuted(isMuted: boolean);
+	/** Viewers get black frames. */
+	get videoMuted(): boolean;
+	/**
+	 * A fresh one of the same subject prolongs the session.
+	 * @param {TokenSource} token
+	 */
+	set token(token: TokenSource);
+	/** @returns {string | null} */
+	get token(): string | null;
+	/** Opens the media without publishing it. */
+	preview(): Promise<void>;
+	/** @param {string | null} camera a device's id, `user` or `environment` */
+	useCamera(camera: string | null): Promise<void>;
+	/** @param {string | null} microphone a device's id */
+	useMicrophone(microphone: string | null): Promise<void>;
+	/** @param {Encoding['audio']} audio */
+	useAudio(audio: Encoding["audio"]): Promise<void>;
+	/** Sends the screen in place of the camera. Browsers allow it only straight after a click. */
+	shareScreen(): Promise<void>;
+	/** Returns to the camera, or stops if there was none. */
+	stopSharing(): Promise<void>;
+	/**
+	 * Sends one of the page's tracks in place of the present one of its kind, in the same session.
+	 * @param {MediaStreamTrack} track
+	 */
+	replaceTrack(track: MediaStreamTrack): Promise<void>;
+	/** Publishes until `stop`. Resolves once it is live. Rejects if it fails before, or with an `AbortError` if it is stopped. */
+	start(): Promise<void>;
+	/** Ends the session, and closes the devices that it has opened. */
+	stop(): void;
+	#private;
+}
+/** By a control's name, a state or an error's code. */
+export const PUBLISHER_TEXTS: {
+	"bad-address": string;
+	"insecure-source": string;
+	"insecure-page": string;
+	unsupported: string;
+	"permission-denied": string;
+	"screen-denied": string;
+	"device-busy": string;
+	"device-missing": string;
+	"no-camera": string;
+	"no-microphone": string;
+	"camera-unplugged": string;
+	"microphone-unplugged": string;
+	"no-frames": string;
+	"device-suspended": string;
+	"capture-failed": string;
+	"token-required": string;
+	"token-expired": string;
+	"token-invalid": string;
+	"no-token": string;
+	"not-allowed": string;
+	"stream-busy": string;
+	"taken-over": string;
+	kicked: string;
+	refused: string;
+	unreachable: string;
+	"media-unreachable": string;
+	"turn-failed": string;
+	overloaded: string;
+	"publishing-failed": string;
+	"weak-uplink": string;
+	"cpu-overloaded": string;
+	video: string;
+	preview: string;
+	start: string;
+	stop: string;
+	mute: string;
+	unmute: string;
+	"camera-off": string;
+	"camera-on": string;
+	"video-muted": string;
+	"audio-only": string;
+	share: string;
+	"stop-sharing": string;
+	level: string;
+	camera: string;
+	microphone: string;
+	choose: string;
+	default: string;
+	audio: string;
+	speech: string;
+	music: string;
+	idle: string;
+	connecting: string;
+	live: string;
+	reconnecting: string;
+	failed: string;
+};
+export type PublisherTexts = typeof PUBLISHER_TEXTS;
+declare const HeadwaterPublisher_base: new () => Listens<PublisherEvents> & HTMLElement;
+export class HeadwaterPublisher extends HeadwaterPublisher_base {
+	static observedAttributes: string[];
+	publisher: Publisher;
+	get video(): HTMLVideoElement;
+	get state(): PublisherState;
+	get error(): PublisherError | null;
+	get stats(): PublisherStats;
+	set src(src: string);
+	get src(): string;
+	set token(token: TokenSource);
+	/** @returns {TokenSource} */
+	get token(): TokenSource;
+	/** @param {MediaStream | null} stream the page's own media, which the next `start` sends in place of the devices */
+	set stream(stream: MediaStream | null);
+	/**
+	 * What is sent.
+	 * @returns {MediaStream}
+	 */
+	get stream(): MediaStream;
+	set audioMuted(isMuted: boolean);
+	get audioMuted(): boolean;
+	set videoMuted(isMuted: boolean);
+	get videoMuted(): boolean;
+	set texts(texts: Partial<PublisherTexts>);
+	/** @returns {Partial<PublisherTexts>} */
+	get texts(): Partial<PublisherTexts>;
+	preview(): Promise<void>;
+	start(): Promise<void>;
+	stop(): void;
+	/** @param {MediaStreamTrack} track */
+	replaceTrack(track: MediaStreamTrack): Promise<void>;
+	connectedCallback(): void;
+	/** Deferred, so that a move within the page does not end the broadcast. */
+	disconnectedCallback(): void;
+	/**
+	 * @param {string} name
+	 * @param {string | null} before
+	 * @param {string | null} value
+	 */
+	attributeChangedCallback(name: string, before: string | null, value: string | null): void;
+	#private;
+}
+declare const Room_base: new () => Emitter<RoomEvents>;
+/**
+ * Events, each with its `detail`: one per kind of message (`lot`, `bid`, `chat`, …), `message` for all of
+ * them, `state` and `error`. After `reset`, the room's state and recent history come again.
+ */
+export class Room extends Room_base {
+	/**
+	 * Connects at once.
+	 * @param {RoomOptions} options
+	 */
+	constructor(options: RoomOptions);
+	/** @type {RoomState} */
+	state: RoomState;
+	/**
+	 * Who the node takes this client for, and what it may do.
+	 * @type {{subject: string | null, rights: string[]}}
+	 */
+	client: {
+		subject: string | null;
+		rights: string[];
+	};
+	/** The node's clock, in milliseconds since 1970: for countdowns. */
+	get time(): number;
+	/** The base URL of the node in use, for HTTP requests that follow the room. Null until it starts to connect. */
+	get node(): string | null;
+	/** Finds out soon whether that node is still there, and moves to another if not. */
+	check(): void;
+	/**
+	 * A fresh one of the same subject keeps the connection. With any other the room connects again, also if it was refused.
+	 * @param {TokenSource} token
+	 */
+	set token(token: TokenSource);
+	/**
+	 * @param {string} lot
+	 * @param {number} amount in minor units, such as cents
+	 */
+	bid(lot: string, amount: number): Promise<Receipt>;
+	/**
+	 * Leaves a maximum, up to which the house bids for this client. The receipt has the amount as it was rounded down.
+	 * @param {string} lot an open or a waiting lot of a sale
+	 * @param {number} amount in minor units
+	 */
+	maxBid(lot: string, amount: number): Promise<Receipt>;
+	/**
+	 * @param {string} poll
+	 * @param {number | string} choice its index or its text
+	 */
+	vote(poll: string, choice: number | string): Promise<Receipt>;
+	/** @param {string} text */
+	chat(text: string): Promise<Receipt>;
+	/** @param {string} text */
+	ask(text: string): Promise<Receipt>;
+	/** @param {string} question the `question` of its message */
+	upvote(question: string): Promise<Receipt>;
+	/**
+	 * Not repeated, and without a receipt.
+	 * @param {string} name
+	 */
+	react(name: string): void;
+	/**
+	 * Repeats a message, at any node, until it has a receipt. Rejects with `no-answer` if none comes.
+	 * @param {Record<string, unknown>} message
+	 * @returns {Promise<Receipt>}
+	 */
+	send(message: Record<string, unknown>): Promise<Receipt>;
+	close(): void;
+	#private;
+}
+declare global {
+	interface HTMLElementTagNameMap {
+		"headwater-player": HeadwaterPlayer;
+		"headwater-publisher": HeadwaterPublisher;
+	}
+}
+
+export {};

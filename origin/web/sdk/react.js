@@ -1,0 +1,2 @@
+// `@headwater/player/react` has only types, in `declarations/react.d.ts`.
+export {};

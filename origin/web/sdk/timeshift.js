@@ -1,0 +1,87 @@
+// Where a player is in time: live, in its stream's past, or in a recording.
+import { Archive, pastOf } from './archive.js';
+import { mediaSourceClass } from './buffer.js';
+import { RecordedEngine } from './recorded.js';
+
+/** @import { StreamStatus } from './status.js' */
+/** @import { EngineContext, Selection, TimeRange } from './types.js' */
+
+export const DVR_DEFAULT_MS = 2 * 3600_000;
+/** A later time is not recorded yet, and means live. */
+const NEAR_LIVE_MS = 4000;
+
+export class Timeshift {
+  /**
+   * The recording or clip that `src` names.
+   * @type {Selection | null}
+   */
+  selection = null;
+  /** How far back a viewer may go. */
+  windowMs = 0;
+  /**
+   * The capture time that is playing or sought; null while live, and before a recording has started.
+   * @type {number | null}
+   */
+  position = null;
+  /** @type {Archive | null} */
+  #archive = null;
+  /**
+   * The selection's, which outlasts its archive.
+   * @type {TimeRange | null}
+   */
+  #known = null;
+  /** @type {TimeRange | null} */
+  #recorded = null;
+  #status;
+
+  /** @param {StreamStatus} status */
+  constructor(status) {
+    this.#status = status;
+  }
+
+  get isLive() {
+    return !this.selection && this.position === null;
+  }
+
+  /** @returns {TimeRange | null} */
+  get range() {
+    if (this.selection) return (this.#known = this.#archive?.range ?? this.#known);
+    const [{ recordedFrom }, now] = [this.#status, this.#status.time()];
+    // What this player has seen being recorded stays within reach after the recording.
+    if (recordedFrom) this.#recorded = { start: Math.min(recordedFrom, this.#recorded?.start ?? Infinity), end: now };
+    const { start: since, end = now } = this.#recorded ?? {};
+    if (!since || !this.windowMs || !mediaSourceClass()) return null;
+    return { start: Math.min(Math.max(since, end - this.windowMs), this.position ?? Infinity), end };
+  }
+
+  /** The archive's, while that plays. */
+  get languages() {
+    const tags = this.#archive?.tracks.map(({ language }) => language).filter(Boolean) ?? [];
+    return tags.length > 0 ? [...new Set(tags)] : null;
+  }
+
+  /**
+   * Moves to the nearest time that can be played.
+   * @param {number} time
+   */
+  moveTo(time) {
+    const { range } = this;
+    if (!this.selection && (!this.windowMs || time > this.#status.time() - NEAR_LIVE_MS)) this.position = null;
+    else this.position = range ? Math.max(range.start, Math.min(time, range.end)) : time;
+    if (this.isLive) this.reload();
+  }
+
+  /** The next engine starts at the first playlist, and so gets a new pass. */
+  reload() {
+    this.#archive?.close();
+    this.#archive = null;
+  }
+
+  /** @param {EngineContext} context */
+  newEngine(context) {
+    const now = this.#status.time();
+    const from = Math.min(this.range?.start ?? now - this.windowMs, now - NEAR_LIVE_MS);
+    this.#archive ??= new Archive(this.selection ?? pastOf(context.stream, from, now), context.route, context.token);
+    return new RecordedEngine(context, this.#archive, this.position ?? 0);
+  }
+}

@@ -1,0 +1,136 @@
+// Fresh tokens for players and rooms, which must disturb nothing, and an operator's token.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { waitForFrames } from '../lib/browser.mjs';
+import { moreFrames, openCustomer, untilElement } from '../lib/customer.mjs';
+import { publishRtmp } from '../lib/encoders.mjs';
+import { useFixture } from '../lib/fixture.mjs';
+import { scratchFolder } from '../lib/services.mjs';
+import { KEYS, sign } from '../lib/tokens.mjs';
+import { until } from '../lib/wait.mjs';
+
+const STREAM = 'paid/show';
+const TOKEN_S = 8;
+const fixture = useFixture('renewal', {
+  env: {
+    ...KEYS,
+    HEADWATER_AUTH__USERS: '[{name="ops",password="a password",admin=true}]',
+    HEADWATER_RECORD: `[{streams="**",to="${scratchFolder()}"}]`,
+  },
+});
+
+let encoder;
+async function publish() {
+  const stream = `${STREAM}?token=${sign({ publish: [STREAM] })}`;
+  encoder ??= fixture.keep(publishRtmp('renewal-encoder', fixture.node, stream, { size: '320x180', rate: 15 }));
+  await fixture.node.live(STREAM);
+}
+
+/** Players with these attributes by their ids, and a room, all with the page's `getToken`. */
+function shop(t, name, players, token, before) {
+  const src = `${fixture.node.url}/${STREAM}`;
+  const tags = Object.entries(players).map(
+    ([id, more]) => `<headwater-player id="${id}" src="${src}" autoplay muted ${more}></headwater-player>`,
+  );
+  const script = `<script>for (const player of document.querySelectorAll('headwater-player')) player.token = getToken</script>
+    <script type="module">
+      import { Room } from '${fixture.node.url}/sdk/headwater.js';
+      window.room = new Room({ src: '${src}', token: getToken });
+      window.roomStates = [];
+      room.addEventListener('state', ({ detail }) => roomStates.push(detail.state));
+    </script>`;
+  return openCustomer(t, fixture, `renewal-${name}`, tags.join('') + script, { token, before });
+}
+
+const plays = (page, id) => untilElement(page, id, 'plays', ({ state }) => state === 'playing');
+const claims = (sub, more = {}) => ({ play: [STREAM], room: ['chat'], sub, ...more });
+
+test('WebRTC, HTTP, the past and the room go on across several tokens, each in its one session', async (t) => {
+  await publish();
+  const ids = { webrtc: 'protocol="webrtc"', http: 'protocol="http"', past: '' };
+  let failures = 0;
+  const page = await shop(t, 'smooth', ids, () => {
+    if (failures > 0 && (failures -= 1) >= 0) throw new Error('down');
+    return sign(claims('ann'), TOKEN_S);
+  });
+  await untilElement(page, 'past', 'has a past', ({ seekable }) => seekable?.end - seekable?.start > 10_000);
+  await page.locator('#past').evaluate((player) => player.seek(0));
+  await untilElement(
+    page,
+    'past',
+    'plays it',
+    ({ state, live, stats }) => state === 'playing' && !live && stats.protocol === 'http',
+  );
+  failures = 1;
+  const end = Date.now() + 2 * TOKEN_S * 1000;
+  await until('two tokens have expired', () => Date.now() > end, 60_000);
+  for (const id of Object.keys(ids)) {
+    await moreFrames(page, id);
+    assert.equal((await plays(page, id)).stats.reconnects, 0, id);
+  }
+  assert.equal(await page.evaluate(async () => (await window.room.chat('still here')).accepted), true);
+  assert.deepEqual(await page.evaluate(() => window.roomStates), ['open']);
+
+  await page.evaluate((token) => (window.room.token = token), sign(claims('bob')));
+  await until('another subject gets a new connection', () => page.evaluate(() => window.room.client.subject === 'bob'));
+  assert.deepEqual(page.failures, []);
+});
+
+test('while the page gets no token the player says so, and it goes on afterwards', async (t) => {
+  await publish();
+  let isDown = true;
+  const page = await shop(t, 'outage', { http: 'protocol="http"' }, () => {
+    if (isDown) throw new Error('down');
+    return sign(claims('cyd', { max_sessions: 1 }), TOKEN_S);
+  });
+  for (let round = 0; round < 2; round += 1) {
+    isDown = true;
+    await page.getByText('This page could not get a token').waitFor();
+    isDown = false;
+    await plays(page, 'http');
+    await until('the room is open', () => page.evaluate(() => window.room.state === 'open'));
+  }
+  assert.deepEqual(page.failures, []);
+});
+
+test('behind a cache that passes only media, the token’s own expiry counts', async (t) => {
+  await publish();
+  let asked = 0;
+  const noStatus = () => {
+    const real = window.fetch;
+    window.fetch = (url, options) =>
+      String(url).includes('/-/status') ? Promise.resolve(new Response('', { status: 404 })) : real(url, options);
+  };
+  const page = await shop(
+    t,
+    'cached',
+    { http: 'protocol="http"' },
+    () => sign(claims('dee', { max_sessions: 1, jti: `${(asked += 1)}` }), TOKEN_S),
+    noStatus,
+  );
+  await until('the player and the room have had four each', () => asked >= 8, 40_000);
+  await moreFrames(page, 'http');
+  assert.equal((await plays(page, 'http')).stats.reconnects, 0);
+});
+
+test('a function whose tokens are refused is not asked for ever', async (t) => {
+  let asked = 0;
+  const page = await shop(t, 'refused', { player: '' }, () => sign({ play: ['other'], jti: `${(asked += 1)}` }));
+  await untilElement(page, 'player', 'gives up', ({ state }) => state === 'failed');
+  await until('so does the room', () => page.evaluate(() => window.room.state === 'failed'));
+  assert.equal(asked, 2);
+});
+
+test('an operator who has signed in on the overview watches a protected stream', async (t) => {
+  await publish();
+  const page = await fixture.open('operator', '/', { extraHTTPHeaders: { 'x-forwarded-for': '192.0.2.7' } });
+  t.after(() => page.context().close());
+  await page.locator('#user').fill('ops');
+  await page.locator('#password').fill('a password');
+  await page.keyboard.press('Enter');
+  await page.getByRole('link', { name: 'Play', exact: true }).click();
+  await page.waitForFunction(() => window.headwater?.page === 'play');
+  await waitForFrames(page, 'whep', { frames: 10 });
+  assert.equal(new URL(page.url()).search, '');
+  assert.ok(await page.getByLabel('Enter your token').isHidden());
+});

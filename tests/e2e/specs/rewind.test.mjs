@@ -1,0 +1,254 @@
+// The player in a stream's past and in recordings, its languages, and what else viewers take for granted.
+// `tests/run long rewind` goes back ten minutes.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { moreFrames, openCustomer, propertiesOf, toneOfPlayer, untilElement } from '../lib/customer.mjs';
+import { useFixture } from '../lib/fixture.mjs';
+import { secondsOr } from '../lib/options.mjs';
+import { Program } from '../lib/processes.mjs';
+import { checkScreen } from '../lib/screens.mjs';
+import { scratchFolder, send } from '../lib/services.mjs';
+import { KEYS, sign } from '../lib/tokens.mjs';
+import { until } from '../lib/wait.mjs';
+
+const BACK_S = secondsOr(30);
+const TONES = { en: 440, de: 880 };
+const token = sign({ play: ['**'] });
+
+const fixture = useFixture('rewind', {
+  env: { ...KEYS, HEADWATER_RECORD: `[{streams="**",to="${scratchFolder()}"}]` },
+});
+
+function publish(stream) {
+  const inputs = ['testsrc2=s=320x180:r=15', ...Object.values(TONES).map((hertz) => `sine=f=${hertz}:r=48000`)];
+  const target = `srt://127.0.0.1:${fixture.node.ports.srt}?streamid=publish:${stream}:${sign({ publish: [stream] })}`;
+  const args = `-nostdin -v warning ${inputs.map((one) => `-re -f lavfi -i ${one}`).join(' ')} -map 0 -map 1 -map 2
+    -c:v libx264 -preset ultrafast -tune zerolatency -g 30 -c:a aac -aac_coder fast
+    -metadata:s:a:0 language=eng -metadata:s:a:1 language=deu -f mpegts ${target}`;
+  return fixture.keep(new Program(`rewind-${stream}`, 'ffmpeg', args.split(/\s+/)));
+}
+
+/** Waits until so much is recorded, and returns the recording. */
+function recorded(stream, seconds, timeoutMs = 30_000 + seconds * 1000) {
+  const probe = async () => {
+    const [recording] = (await fixture.node.api(`/api/v1/recordings?stream=${stream}`)).recordings;
+    return Date.parse(recording.end) - Date.parse(recording.start) >= seconds * 1000 && recording;
+  };
+  return until(`${seconds} s of ${stream} are recorded`, probe, timeoutMs);
+}
+
+const watch = (t, name, path, attributes = 'autoplay muted', options = {}) =>
+  openCustomer(
+    t,
+    fixture,
+    `rewind-${name}`,
+    `<headwater-player id="player" src="${fixture.node.url}${path}" token="${token}" ${attributes}></headwater-player>`,
+    options,
+  );
+const player = (page, what, isWanted) => untilElement(page, 'player', what, isWanted);
+const playsLive = (page, protocol) =>
+  player(
+    page,
+    `plays live by ${protocol}`,
+    ({ state, live, stats }) => state === 'playing' && live && stats.protocol === protocol,
+  );
+const playsAt = (page, time) =>
+  player(
+    page,
+    `plays at ${time}`,
+    ({ state, mediaTime }) => state === 'playing' && mediaTime > time - 500 && mediaTime < time + 4000,
+  );
+const speaks = (page, language) =>
+  until(`it speaks ${language}`, async () => Math.abs((await toneOfPlayer(page, 'player')) - TONES[language]) < 30);
+const call = (page, method, ...values) =>
+  page.locator('#player').evaluate((element, [name, given]) => element[name](...given), [method, values]);
+
+async function tabTo(page, label) {
+  const focused = () =>
+    page
+      .locator('#player')
+      .evaluate(({ shadowRoot: { activeElement } }) => activeElement?.ariaLabel ?? activeElement?.textContent);
+  for (let presses = 0; presses < 30 && (await focused()) !== label; presses += 1) await page.keyboard.press('Tab');
+  assert.equal(await focused(), label);
+}
+
+test('a player that waits shows the thumbnail, and takes a page’s texts and colours', async (t) => {
+  publish('match');
+  await recorded('match', 2);
+  const page = await watch(
+    t,
+    'poster',
+    '/match',
+    'muted style="--headwater-accent: rgb(255, 200, 0)" media-title="The final"',
+  );
+  const poster = await until('it has a poster', () => page.locator('video').getAttribute('poster'));
+  assert.equal((await fetch(poster)).headers.get('content-type'), 'image/jpeg');
+  const fresh = sign({ play: ['match'] });
+  await page.locator('#player').evaluate((element, given) => void (element.token = async () => given), fresh);
+  await until('a token function is asked for it', async () =>
+    (await page.locator('video').getAttribute('poster')).includes(fresh),
+  );
+  await page.locator('#player').evaluate((element) => (element.texts = { start: 'Abspielen', paused: 'Angehalten' }));
+  const start = page.getByRole('button', { name: 'Abspielen' });
+  assert.match(await start.evaluate((button) => getComputedStyle(button).boxShadow), /rgb\(255, 200, 0\)/);
+  await checkScreen(page, 'poster');
+  await start.click();
+  await playsLive(page, 'webrtc');
+  const session = () =>
+    page.evaluate(() => [navigator.mediaSession.metadata?.title, navigator.mediaSession.playbackState]);
+  assert.deepEqual(await session(), ['The final', 'playing']);
+  await page.getByRole('button', { name: 'Picture in picture', exact: true }).click();
+  await page.getByRole('button', { name: 'Leave picture in picture' }).waitFor();
+  await page.keyboard.press('k');
+  await page.getByText('Angehalten').waitFor();
+  await page.locator('#player').evaluate((element) => element.remove());
+  assert.deepEqual(await session(), [undefined, 'none']);
+});
+
+test('each protocol plays the chosen language', async (t) => {
+  for (const protocol of ['webrtc', 'http']) {
+    const page = await watch(t, protocol, '/match', `autoplay muted protocol="${protocol}" language="de-CH"`);
+    await playsLive(page, protocol);
+    await speaks(page, 'de');
+    await page.getByLabel('Audio language').selectOption('English');
+    await speaks(page, 'en');
+    await page.context().close();
+  }
+});
+
+test('a recording plays over a pause to its end, seeks, and plays again', async (t) => {
+  const encoder = publish('talk');
+  await recorded('talk', 4);
+  await send(fixture.node, 'POST', '/api/v1/streams/talk/-/record/pause');
+  await sleep(5000);
+  await send(fixture.node, 'POST', '/api/v1/streams/talk/-/record');
+  const { playlist, start } = await recorded('talk', 12);
+  const page = await watch(t, 'recording', playlist);
+  const first = Date.parse(start);
+  const { seekable } = await playsAt(page, first);
+  await player(page, 'plays what was recorded after its start', ({ mediaTime }) => mediaTime > seekable.end + 500);
+  await send(fixture.node, 'DELETE', '/api/v1/streams/talk/-/record');
+  await encoder.kill();
+  assert.equal((await player(page, 'has ended', ({ state }) => state === 'ended')).stats.reconnects, 0);
+  await page.getByRole('button', { name: 'Play again' }).click();
+  await playsAt(page, first);
+
+  await call(page, 'pause');
+  await call(page, 'seek', new Date(first + 3000).toISOString());
+  await player(
+    page,
+    'shows that frame',
+    ({ state, mediaTime }) => state === 'paused' && Math.abs(mediaTime - first - 3000) < 150,
+  );
+  await page.getByLabel('Audio language').selectOption('Deutsch');
+  await sleep(1000);
+  assert.equal((await propertiesOf(page, 'player', 'state')).state, 'paused');
+  await checkScreen(page, 'recording');
+  await call(page, 'play');
+  await playsAt(page, first + 3000);
+  await speaks(page, 'de');
+});
+
+test('a clip plays from its first frame to its last, past a missing segment', async (t) => {
+  const from = Date.parse((await recorded('match', 14)).start) + 3000;
+  const query = new URLSearchParams({ from: new Date(from).toISOString(), to: new Date(from + 6000).toISOString() });
+  const page = await watch(t, 'clip', `/vod/match/clip.m3u8?${query}`, 'muted');
+  let segments = 0;
+  await page.route(/video.*\.m4s/, (route) =>
+    (segments += 1) === 2
+      ? route.fulfill({ status: 404, headers: { 'access-control-allow-origin': '*' } })
+      : route.continue(),
+  );
+  await page.locator('video').evaluate((video) => {
+    const note = () =>
+      (window.first = document.getElementById('player').mediaTime) ?? video.requestVideoFrameCallback(note);
+    video.requestVideoFrameCallback(note);
+  });
+  await call(page, 'play');
+  const { seekable, stats } = await player(page, 'has ended', ({ state }) => state === 'ended');
+  for (const error of [
+    (await page.evaluate(() => window.first)) - from,
+    seekable.start - from,
+    seekable.end - from - 6000,
+  ])
+    assert.ok(Math.abs(error) < 200, `${error} ms off`);
+  assert.deepEqual([segments > 2, stats.reconnects], [true, 0]);
+
+  const missing = await watch(t, 'missing', '/vod/match/20200101T000000.000Z/index.m3u8');
+  await missing.getByText('This recording is not available.').waitFor();
+});
+
+test('by keyboard alone, a viewer goes back, changes the language and returns to live', async (t) => {
+  await recorded('match', BACK_S + 5);
+  const page = await watch(t, 'keys', '/match');
+  await playsLive(page, 'webrtc');
+  await tabTo(page, 'Time');
+  const presses = BACK_S % 60 === 0 ? Array(BACK_S / 60).fill('PageDown') : Array(BACK_S / 10).fill('ArrowLeft');
+  const wanted = Date.now() - BACK_S * 1000;
+  for (const key of presses) await page.keyboard.press(key);
+  await playsAt(page, wanted);
+  assert.match(
+    await page.getByRole('slider', { name: 'Time' }).getAttribute('aria-valuetext'),
+    /^\d+ (second|minute)s.* behind live$/,
+  );
+  await speaks(page, 'en');
+
+  await tabTo(page, 'Audio language');
+  await page.keyboard.press('ArrowDown');
+  await speaks(page, 'de');
+  const { mediaTime, live } = await propertiesOf(page, 'player', 'mediaTime', 'live');
+  assert.ok(!live && Date.now() - mediaTime > (BACK_S - 2) * 1000, 'it has kept its place');
+  await checkScreen(page, 'rewound');
+
+  await tabTo(page, 'Back to live');
+  await page.keyboard.press('Enter');
+  await playsLive(page, 'webrtc');
+  await speaks(page, 'de');
+  await page.keyboard.press('j');
+  await player(page, 'has kept the focus', (now) => !now.live && now.state === 'playing');
+  await page.keyboard.press('End');
+  assert.equal((await playsLive(page, 'webrtc')).stats.reconnects, 0);
+});
+
+test('a viewer whose past cannot be loaded is told so, and plays live', async (t) => {
+  for (const status of [403, 503]) {
+    const page = await watch(t, `refused-${status}`, '/match', 'autoplay muted protocol="http"');
+    await playsLive(page, 'http');
+    await page.route('**/vod/**', (route) =>
+      route.fulfill({ status, headers: { 'access-control-allow-origin': '*' } }),
+    );
+    await call(page, 'seek', Date.now() - 10_000);
+    await page.getByText('This stream cannot be rewound now.').waitFor();
+    await playsLive(page, 'http');
+    await moreFrames(page, 'player');
+    assert.deepEqual(page.failures, []);
+    await page.context().close();
+  }
+});
+
+test('a viewer keeps the place through a restart of the node, and the past after the stream’s end', async (t) => {
+  const page = await watch(t, 'restart', '/match');
+  const { seekable } = await player(page, 'has a past', (now) => now.state === 'playing' && now.seekable);
+  await call(page, 'seek', seekable.start + 2000);
+  await playsAt(page, seekable.start + 2000);
+  await fixture.node.program.kill();
+  await page.getByText('The server cannot be reached').waitFor();
+  const { mediaTime } = await propertiesOf(page, 'player', 'mediaTime');
+  assert.ok(mediaTime > seekable.start + 3000, 'it has played from its buffer');
+  await fixture.node.restart();
+  await playsAt(page, mediaTime);
+
+  await call(page, 'goLive');
+  await player(page, 'has left the past', ({ live, state }) => live && state !== 'playing');
+  await call(page, 'seek', seekable.start + 2000);
+  await playsAt(page, seekable.start + 2000);
+});
+
+test('the recordings page plays an operator’s recording with the library', async (t) => {
+  const page = await fixture.open('page', '/recordings');
+  t.after(() => page.context().close());
+  await page.getByRole('button', { name: 'Play' }).first().click();
+  await until('it plays', () => page.locator('headwater-player').evaluate(({ state }) => state === 'playing'));
+  await checkScreen(page, 'recordings');
+});
