@@ -517,6 +517,8 @@ step('the next sale runs on the pages that are open, and the first keeps its res
   await clerk.tab('Sale');
   await clerk.next('1');
   await ann.bid(100);
+  // The price was the same before the bid.
+  await clerk.shows({ '#summary': new RegExp(ANN) });
   await clerk.reads(100);
   await clerk.keys(`${ANN}t`, /leads already/);
   await clerk.keys('46t', /past the bidder’s limit/);
