@@ -103,7 +103,7 @@ export class Player extends PlayerBase {
     this.#status = new StreamStatus(this.#options, this.#token);
     this.#timeshift = new Timeshift(this.#status);
     try {
-      const { token, selection, dvrMs } = parseSource(options.src);
+      const { token, selection = null, dvrMs } = parseSource(options.src);
       if (!options.token) this.#token.replace(token);
       Object.assign(this.#timeshift, { selection, windowMs: options.dvr ?? dvrMs ?? DVR_DEFAULT_MS });
     } catch {

@@ -3,14 +3,13 @@ import { PlayerError } from './errors.js';
 import { validName } from './request.js';
 import { baseOf } from './servers.js';
 
-/** @import { Selection } from './types.js' */
-
 /** A recording's or a clip's playlist or MP4 file, directly or below a pass: the prefix, the path and the stream. */
 const RECORDED = /^(.*?)(\/vod\/(.+?)(?:\/-(?:\/~[^/]+)?\/(?:index|clip)|\/[^/]+\/index|\/clip))\.(?:m3u8|mp4)$/;
 const UNITS_MS = { ms: 1, s: 1000, m: 60_000, h: 3600_000, d: 24 * 3600_000 };
 
 /**
- * The node and the stream in `https://HOST/STREAM`, or in a playlist's address, which may have a path prefix.
+ * The node and the stream in `https://HOST/STREAM`, or in a playlist's address, which may have a path prefix. That of a
+ * recording or a clip also gives a `selection`.
  * @param {string} src
  * @param {string} page
  */
@@ -30,9 +29,13 @@ export function parseSource(src, page = window.location.href) {
   const base = baseOf(url.origin + prefix, page);
   if (!base) throw new PlayerError('insecure-source', `turn on HTTPS at ${url.host}`);
   const { token, jwt, dvr, ...query } = Object.fromEntries(url.searchParams);
-  /** @type {Selection | null} */
-  const selection = path ? { path: `${path}.m3u8`, query } : null;
-  return { base, stream, token: token ?? jwt ?? null, selection, dvrMs: parseDuration(dvr) };
+  return {
+    base,
+    stream,
+    token: token ?? jwt ?? null,
+    ...(path ? { selection: { path: `${path}.m3u8`, query } } : {}),
+    ...(dvr ? { dvrMs: parseDuration(dvr) } : {}),
+  };
 }
 
 /**

@@ -21,6 +21,19 @@ test("a player's address names its node and its stream", () => {
   assert.deepEqual(['500ms', '1.5s', '800', 'soon', null].map(parseDuration), [500, 1500, 800, null, null]);
 });
 
+test("a recording's or a clip's address names what to play", () => {
+  const parse = (src) => parseSource(src, 'https://shop.example/sale');
+  for (const [src, path, query] of [
+    ['/edge/vod/a/b/ID/index.m3u8?token=t', '/vod/a/b/ID/index.m3u8', {}],
+    ['/edge/vod/a/b/clip.mp4?from=1&to=2&jwt=t', '/vod/a/b/clip.m3u8', { from: '1', to: '2' }],
+    ['/edge/vod/a/b/-/~pass/index.m3u8?recording=ID&token=t', '/vod/a/b/-/~pass/index.m3u8', { recording: 'ID' }],
+  ]) {
+    const expected = { base: 'https://shop.example/edge', stream: 'a/b', token: 't', selection: { path, query } };
+    assert.deepEqual(parse(src), expected);
+  }
+  assert.equal(parse('/hls/a/index.m3u8?dvr=10m').dvrMs, 600_000);
+});
+
 test('base URLs lose their trailing slash, and unusable ones are refused', () => {
   const page = 'http://a.example/play/x';
   for (const [text, base] of [

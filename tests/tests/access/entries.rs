@@ -175,7 +175,7 @@ async fn every_entry_answers_each_kind_of_token_as_the_manual_says() {
 }
 
 /// The same for everybody, and nothing about any stream or client.
-const PUBLIC: [&str; 14] = [
+const PUBLIC: [&str; 16] = [
     "/",
     "/recordings",
     "/steering.json",
@@ -188,6 +188,8 @@ const PUBLIC: [&str; 14] = [
     "/embed/{*stream}",
     "/examples/{*page}",
     "/sdk/headwater.js",
+    "/sdk/publisher.js",
+    "/sdk/headwater.d.ts",
     "/publish/{*stream}",
     "/.well-known/acme-challenge/{token}",
 ];
