@@ -37,7 +37,7 @@ use crate::standby;
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// Maximum wait for a new stream's first track, and for the other tracks after the first.
 const TRACKS_WAIT: Duration = Duration::from_secs(3);
-/// The others get this long in any case: a relay receives old tracks one after another.
+/// The others get at least this long while a relay receives old tracks one after another.
 const TRACKS_WAIT_MIN: Duration = Duration::from_millis(300);
 /// Maximum wait for the owner to plan a rendition of video that the viewer cannot play.
 const PLAN_WAIT: Duration = Duration::from_millis(300);
@@ -107,8 +107,10 @@ pub(crate) async fn play(
             context.streams.demand(stream);
         }
     };
+    let is_arriving = is_pending || context.streams.is_newly_pulled(stream);
+    let wait_min = if is_arriving { TRACKS_WAIT_MIN } else { Duration::ZERO };
     tokio::select! {
-        () = wait_for_tracks(&broadcast, context.clock, wait.max(TRACKS_WAIT)) => {}
+        () = wait_for_tracks(&broadcast, context.clock, wait_min, wait.max(TRACKS_WAIT)) => {}
         () = keep_source, if !on_demand.is_zero() => {}
     }
     drop(slot);
@@ -172,8 +174,13 @@ pub(crate) async fn play(
 
 /// Waits up to `timeout` for all tracks to start, so that their codecs are known. An announced but
 /// silent track delays players only until [`TRACKS_WAIT`] after the first track started, and then
-/// by [`TRACKS_WAIT_MIN`].
-async fn wait_for_tracks(broadcast: &Broadcast, clock: Clock, timeout: Duration) {
+/// by `wait_min`.
+async fn wait_for_tracks(
+    broadcast: &Broadcast,
+    clock: Clock,
+    wait_min: Duration,
+    timeout: Duration,
+) {
     let mut changes = broadcast.watch();
     let started = async {
         loop {
@@ -182,7 +189,7 @@ async fn wait_for_tracks(broadcast: &Broadcast, clock: Clock, timeout: Duration)
             let late = async {
                 let _ = select_all(tracks.iter().map(|track| Box::pin(track.ready()))).await;
                 let left = TRACKS_WAIT.saturating_sub(age(&tracks, clock));
-                tokio::time::sleep(left.max(TRACKS_WAIT_MIN)).await;
+                tokio::time::sleep(left.max(wait_min)).await;
             };
             if !tracks.is_empty() {
                 tokio::select! {
@@ -609,7 +616,7 @@ mod tests {
         assert_eq!(playback.reconnect_reason(now + STALL_TIMEOUT), None, "it has resumed");
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_track_that_stays_silent_does_not_hold_up_the_players_of_a_running_stream() {
         let clock = Clock::start();
         let broadcast = Broadcast::new(StreamName::parse("a").unwrap(), BusLimits::default());
@@ -618,8 +625,8 @@ mod tests {
         let opus = Codec::Opus(OpusConfig { channels: 2, pre_skip: 0, input_sample_rate: 48_000 });
         let header = header(opus, clock.now().plus_micros(-10_000_000));
         audio.begin_group(header).unwrap();
-        let started = wait_for_tracks(&broadcast, clock, Duration::from_secs(60));
-        tokio::time::timeout(TRACKS_WAIT, started).await.unwrap();
+        let started = wait_for_tracks(&broadcast, clock, Duration::ZERO, Duration::from_secs(60));
+        tokio::time::timeout(TRACKS_WAIT_MIN / 2, started).await.unwrap();
     }
 
     #[tokio::test]
@@ -640,7 +647,7 @@ mod tests {
         tokio::select! {
             biased;
             () = arrive => {}
-            () = wait_for_tracks(&broadcast, clock, Duration::from_secs(60)) => {}
+            () = wait_for_tracks(&broadcast, clock, TRACKS_WAIT_MIN, Duration::from_secs(60)) => {}
         }
         assert!(broadcast.tracks().iter().all(Track::is_ready));
     }

@@ -20,6 +20,9 @@ const RELEASE_AFTER_MICROS: i64 = 10_000_000;
 /// counted yet, and may wait three seconds for video and three more for audio.
 const EVICTABLE_AFTER_MICROS: i64 = 7_000_000;
 
+/// By then a pull has received the start of every running track, even through several relays.
+const NEW_FOR_MICROS: i64 = 10_000_000;
+
 impl Streams {
     /// The broadcast of that name, wherever it is published. If another node owns it, this starts
     /// pulling it, so it may have no tracks yet.
@@ -49,6 +52,16 @@ impl Streams {
     #[must_use]
     pub fn publisher_elsewhere(&self, name: &StreamName) -> Option<SessionId> {
         self.shared.ownership.publisher_elsewhere(name)
+    }
+
+    /// Whether this node has only just begun to pull the stream, so that some of its tracks may
+    /// still be on their way.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_newly_pulled(&self, name: &StreamName) -> bool {
+        let stream = self.shared.table.streams.get(name);
+        let Some(Stream::Pulled(pulled)) = stream.as_deref() else { return false };
+        self.shared.clock.now().micros_since(pulled.since) < NEW_FOR_MICROS
     }
 
     fn pull(&self, name: &StreamName, now: WallTime) -> Option<Broadcast> {

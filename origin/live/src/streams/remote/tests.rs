@@ -112,10 +112,11 @@ impl Rig {
         self.sessions.open(SessionInfo { role, protocol: "srt", stream, peer }).unwrap()
     }
 
-    /// Moves the last viewer of every pulled stream `micros` into the past.
+    /// Moves the start and the last viewer of every pulled stream `micros` into the past.
     fn age(&self, micros: i64) {
         for mut stream in self.streams.shared.table.streams.iter_mut() {
             if let Stream::Pulled(pulled) = stream.value_mut() {
+                pulled.since = pulled.since.plus_micros(-micros);
                 pulled.watched = pulled.watched.plus_micros(-micros);
             }
         }
@@ -130,6 +131,18 @@ impl Rig {
     fn viewers(&self) -> Option<usize> {
         self.pulls.list().first().map(|(_, viewers)| *viewers)
     }
+}
+
+#[tokio::test]
+async fn a_pull_is_new_only_at_first() {
+    let rig = Rig::new(PullOptions::default());
+    rig.directory.elsewhere.store(true, Ordering::Relaxed);
+    assert!(!rig.streams.is_newly_pulled(&rig.name));
+    rig.streams.find(&rig.name).unwrap();
+    assert!(rig.streams.is_newly_pulled(&rig.name));
+    rig.age(NEW_FOR_MICROS);
+    rig.streams.find(&rig.name).unwrap();
+    assert!(!rig.streams.is_newly_pulled(&rig.name), "a further viewer does not make it new");
 }
 
 #[tokio::test]
