@@ -6,7 +6,7 @@ use std::time::Instant;
 use crate::gate::Access;
 use crate::limits::Rate;
 use crate::question::{AccessRequest, Grant};
-use crate::refusal::Refusal;
+use crate::refusal::{Reason, Refusal};
 
 impl Access {
     /// Gives the open session `request.session` the expiry, the token id and the `max_sessions` of the
@@ -29,6 +29,11 @@ impl Access {
             self.tickets.prolong(request, &grant, fits(&grant)).await?;
             Ok(grant)
         });
-        renewed.await.map_err(|refusal| self.refuse(request, refusal))
+        let renewed = renewed.await.map_err(|refusal| self.refuse(request, refusal));
+        renewed.map_err(|refusal| match refusal.reason {
+            // The token may be good, so the client should send it again.
+            Reason::WebhookFailed => Refusal { reason: Reason::Unavailable, ..refusal },
+            _ => refusal,
+        })
     }
 }
