@@ -28,6 +28,13 @@ impl Viewer {
     pub fn client(&self, address: IpAddr) -> ClientId {
         self.grant.client(address)
     }
+
+    /// Whether a pass would take one of its token's `max_sessions`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_counted_sessions(&self) -> bool {
+        self.grant.limits_sessions()
+    }
 }
 
 #[doc(hidden)]

@@ -6,12 +6,12 @@ use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
 use futures_util::TryStreamExt as _;
 use headwater_access::shares::Turn;
-use headwater_http::Problem;
 use headwater_http::body_guard::guarded;
+use headwater_http::{Problem, params};
 use http::Method;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 
-use super::problems::{not_made, not_served, nothing_stored, too_long};
+use super::problems::{not_made, not_preloaded, not_served, nothing_stored, too_long};
 use super::progress::Progress;
 use super::{Held, Visit, target};
 use crate::archive::{SelectedFiles, Windows};
@@ -127,6 +127,10 @@ async fn folder(visit: &Visit<'_>) -> Result<String, Problem> {
     // A pass may take one of the token's sessions, which `HEAD` must not.
     if visit.parts.method == Method::HEAD {
         return Ok(inward.into());
+    }
+    // Nor must a player that nobody has started: it would replace the one that is playing.
+    if visit.viewer.has_counted_sessions() && params::query(visit.parts, "preload").is_some() {
+        return Err(not_preloaded());
     }
     let pass = visit.context.access.start_playback(&visit.viewer).await;
     let pass = pass.map_err(|refusal| visit.refused(&refusal))?;

@@ -21,6 +21,11 @@ pub(super) fn has_changed(query: &str) -> Problem {
     Problem::new(StatusCode::CONFLICT, "recording-changed", "Recording changed", detail)
 }
 
+pub(super) fn not_preloaded() -> Problem {
+    let detail = "that would take one of the token's max_sessions: ask without preload to play";
+    Problem::new(StatusCode::CONFLICT, "not-preloaded", "Not preloaded", detail)
+}
+
 /// Viewers do not learn the storage's address.
 pub(super) fn storage_failed(error: StorageError) -> Problem {
     if matches!(error, StorageError::NotFound) {
