@@ -59,6 +59,13 @@ run_long_rewind() {
   prepare_e2e && step rewind run_specs rewind
 }
 
+describe 'long first-frame' '--count=60 --release' '12 min' \
+  "Compares the library's time to the first frame with that of the node program at E2E_BASELINE."
+run_long_first_frame() {
+  [[ ${E2E_BASELINE:-} == /* && -x $E2E_BASELINE ]] || usage_error "set E2E_BASELINE to the full path of another build"
+  prepare_e2e && SPEC_TIMEOUT_MS=10800000 step first-frame run_specs ../long/first-frame
+}
+
 describe 'long regions-play' '' '3 min' 'Chromium plays from a relay below a relay, over links with delay.'
 run_long_regions_play() { prepare_e2e && step regions-play run_specs regions; }
 
