@@ -13,8 +13,6 @@ import { SaleState } from './sale-state.js';
 import { startTabs } from './tabs.js';
 import { find } from './ui.js';
 
-const WAKE_EVERY_MS = 5000;
-
 const { room, stream, fetchAsListener } = joinSale('sale');
 const sale = new SaleState(room, publicLots(fetchAsListener));
 const bids = new Bids(room, stream, () => sale.repaint());
@@ -27,4 +25,4 @@ startTabs(() => sale.repaint());
 onClickOf(find('main'), 'lot', openSheet);
 offerFile('#save-log', `${stream}-log.ndjson`, () => fetchAsListener('log'));
 offerFile('#save-keys', `${stream}-keys.json`, () => fetchBody(room, '/rooms/-/keys'));
-setInterval(() => keepScreenOn(sale.current !== undefined), WAKE_EVERY_MS);
+sale.watch(() => keepScreenOn(sale.current !== undefined));

@@ -11,7 +11,6 @@ import { element, find, setText } from './ui.js';
 /** @import { Lot } from '../sdk/types.js' */
 
 const NEXT_SHOWN = 3;
-const WAKE_EVERY_MS = 5000;
 
 const { room, fetchAsListener } = joinSale('board');
 const sale = new SaleState(room, publicLots(fetchAsListener));
@@ -45,4 +44,4 @@ sale.watch(() => {
   const hasOwnAsk = isOpen && (lot.leader !== null || lot.minimum !== lot.price);
   setText('#ask', hasOwnAsk ? `Next bid ${formatAmount(lot.minimum, terms)}` : '');
 });
-setInterval(() => keepScreenOn(true), WAKE_EVERY_MS);
+keepScreenOn(true);

@@ -20,8 +20,6 @@ import { joinSale } from './sale-page.js';
 import { startTabs } from './tabs.js';
 import { find } from './ui.js';
 
-const WAKE_EVERY_MS = 5000;
-
 const { room, stream, token } = joinSale('clerk');
 const api = new ClerkApi(room, stream, token);
 const book = new Book(room, api);
@@ -75,4 +73,4 @@ sale.watch(() => {
   if (isFirstPaint && !sale.terms?.lots) selectTab('setup');
   isFirstPaint = false;
 });
-setInterval(() => keepScreenOn(sale.current !== undefined), WAKE_EVERY_MS);
+sale.watch(() => keepScreenOn(sale.current !== undefined));

@@ -1,23 +1,36 @@
-// Keeps a phone's screen on: it would lock even while its camera is live, and that stops the camera.
+// Keeps a phone's screen on: it would lock even while muted video plays or its camera is live.
 
-/**
- * Holds a wake lock while `isWanted`, which is asked at each `state` event of `target`.
- * @param {EventTarget} target
- * @param {() => boolean} isWanted
- * @param {AbortSignal} signal
- */
-export function keepAwake(target, isWanted, signal) {
+export class ScreenLock {
+  #isWanted = false;
   /** @type {Promise<WakeLockSentinel | null> | null} */
-  let lock = null;
-  const update = () => {
-    // The browser releases the lock of a hidden page, and may refuse one to save power.
-    if (isWanted() && !document.hidden) {
-      lock ??= navigator.wakeLock?.request('screen').catch(() => null);
-    } else {
-      lock?.then((held) => held?.release());
-      lock = null;
+  #request = null;
+
+  /** @param {boolean} isWanted */
+  keep(isWanted) {
+    if (isWanted === this.#isWanted) return;
+    this.#isWanted = isWanted;
+    // The browser releases the lock of a hidden page, and may refuse one until the user acts.
+    for (const type of ['visibilitychange', 'click']) {
+      if (isWanted) document.addEventListener(type, this.#update);
+      else document.removeEventListener(type, this.#update);
     }
+    this.#update();
+  }
+
+  #update = async () => {
+    if (!this.#isWanted || document.hidden) {
+      this.#request?.then((lock) => lock?.release());
+      this.#request = null;
+      return;
+    }
+    if (this.#request || !navigator.wakeLock) return;
+    const request = navigator.wakeLock.request('screen').catch(() => null);
+    const forget = () => {
+      if (this.#request === request) this.#request = null;
+    };
+    this.#request = request;
+    const lock = await request;
+    if (lock) lock.addEventListener('release', forget);
+    else forget();
   };
-  target.addEventListener('state', update, { signal });
-  document.addEventListener('visibilitychange', update, { signal });
 }

@@ -1,5 +1,5 @@
 // `<headwater-publisher>`: a publisher with its preview and its controls, configured by attributes.
-import { keepAwake } from './awake.js';
+import { ScreenLock } from './awake.js';
 import { ElementBase, adoptProperties, forwardEvents } from './dom.js';
 import { PublisherControls } from './publisher-controls.js';
 import { Publisher } from './publishing.js';
@@ -136,7 +136,9 @@ export class HeadwaterPublisher extends PublisherElementBase {
     this.#connected = new AbortController();
     const { signal } = this.#connected;
     navigator.mediaDevices?.addEventListener('devicechange', () => this.#ui.listDevices(), { signal });
-    keepAwake(this.publisher, () => this.publisher.running, signal);
+    const lock = new ScreenLock();
+    lock.keep(this.publisher.running);
+    this.publisher.addEventListener('state', () => lock.keep(this.publisher.running), { signal });
     this.#ui.listDevices();
   }
 
