@@ -2,7 +2,7 @@
 import { PlayerError } from './errors.js';
 import { Pass } from './pass.js';
 import { parsePlaylist, parseRecorded } from './playlist.js';
-import { hasStatus, readBody } from './request.js';
+import { hasStatus, messageOf, readBody } from './request.js';
 import { firstOf } from './waiting.js';
 
 /** @import { Listing, RecordedTrack, Segment } from './playlist.js' */
@@ -77,7 +77,9 @@ export class Archive {
   async load() {
     if (this.tracks.length > 0) return;
     await this.#once(null, async () => {
-      const text = await this.#firstPlaylist();
+      const text = await this.#firstPlaylist().catch((error) => {
+        throw hasStatus(error, 400, 404, 422, 500) ? new PlayerError('no-recording', messageOf(error)) : error;
+      });
       if (!text.startsWith('#EXTM3U')) throw new PlayerError('bad-address', 'the answer is not a playlist');
       this.tracks = parseRecorded(text, this.#selection.path);
     });
@@ -133,15 +135,9 @@ export class Archive {
     return loading;
   }
 
-  async #firstPlaylist() {
+  #firstPlaylist() {
     const [{ path, query }, token] = [this.#selection, this.#token.value];
-    try {
-      return await this.#text(`${path}?${new URLSearchParams({ ...query, ...(token && { token }) })}`);
-    } catch (error) {
-      throw hasStatus(error, 400, 404, 422, 500)
-        ? new PlayerError('no-recording', String(Object(error).message))
-        : error;
-    }
+    return this.#text(`${path}?${new URLSearchParams({ ...query, ...(token && { token }) })}`);
   }
 
   /** @param {string} path */

@@ -9,6 +9,7 @@ export const MESSAGES = {
   'token-invalid': 'This token is not valid.',
   'no-token': 'This page could not get a token. Retrying',
   'not-allowed': 'You may not watch this stream.',
+  'access-unavailable': 'Your access cannot be checked now. Retrying',
   'payment-required': 'This stream needs a ticket.',
   'no-licence': 'This stream is protected, and this browser got no licence for it.',
   kicked: 'An operator has ended this session.',
@@ -67,6 +68,7 @@ export function refusalCode(error) {
 function failureCode(error) {
   if (error.slug === 'stream-protected') return 'unsupported';
   if (hasStatus(error, ...DENIED)) return refusalCode(error);
+  if (error.status === 429 && error.slug === 'access-unavailable') return error.slug;
   if (error.slug === 'stream-not-found') return 'not-live';
   if (error.status === 422 || error.slug.startsWith('codec-not') || error.slug === 'webrtc-off') return 'unsupported';
   // Another server, or a proxy that does not pass this path on.

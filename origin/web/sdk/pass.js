@@ -1,11 +1,9 @@
 // The pass in a viewer's HTTP addresses, which each fresh token replaces.
-import { UNAVAILABLE, hasStatus, messageOf } from './request.js';
-import { backOff, pause } from './waiting.js';
+import { present } from './renewal.js';
 
 /** @import { Token } from './token.js' */
 
 const PASS = /-\/~[^/"\s]+\//;
-const PASS_TRIES = 6;
 
 export class Pass {
   #newest = '';
@@ -25,17 +23,8 @@ export class Pass {
    */
   follow(token, loadFirstPlaylist, signal) {
     const renew = async () => {
-      const { value } = token;
-      for (let tries = 0; tries < PASS_TRIES && value === token.value && !signal.aborted; tries += 1) {
-        try {
-          [this.#newest] = PASS.exec(await loadFirstPlaylist()) ?? [this.#newest];
-          return;
-        } catch (error) {
-          if (!signal.aborted) console.warn('the fresh token got no pass:', messageOf(error));
-          if (!hasStatus(error, 404, 429, ...UNAVAILABLE)) return;
-          await pause(backOff(tries), signal);
-        }
-      }
+      const playlist = await present(token, loadFirstPlaylist, signal);
+      this.#newest = PASS.exec(playlist ?? '')?.[0] ?? this.#newest;
     };
     token.addEventListener('fresh', renew, { signal });
   }

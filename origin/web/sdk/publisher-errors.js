@@ -31,6 +31,7 @@ export const PUBLISHER_MESSAGES = {
   unreachable: 'The server cannot be reached. Retrying',
   'media-unreachable': 'The server answers, but no media gets through to its WebRTC port. Retrying',
   'turn-failed': 'The server answers, but no media gets through, and its TURN server does not work. Retrying',
+  'access-unavailable': 'Your access cannot be checked now. Retrying',
   overloaded: 'The server is busy. Retrying',
   'publishing-failed': 'Publishing has failed. Retrying',
   'weak-uplink': 'Your connection is too weak, so viewers get worse video. Use a cable, or move closer to the router.',
@@ -83,6 +84,7 @@ export function explainCapture(error) {
  */
 function requestCode(error) {
   if (hasStatus(error, ...DENIED)) return refusalCode(error);
+  if (error.status === 429 && error.slug === 'access-unavailable') return error.slug;
   if (hasStatus(error, 409)) return 'stream-busy';
   if (hasStatus(error, 400, 415, 422)) return 'refused';
   if (hasStatus(error, 0, 502, 504)) return 'unreachable';

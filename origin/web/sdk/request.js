@@ -109,6 +109,8 @@ const BY_STATUS = {
   503: 'The node is at capacity: try again later.',
 };
 
+const WEBHOOK_RETRY_SECONDS = 2;
+
 /**
  * Converts an error response to an error with a message for the user.
  * @param {Response} response
@@ -130,6 +132,9 @@ export async function problem(response) {
     `The node responded with status ${response.status}.`;
   const hasDetail = body.detail && body.detail !== summary;
   const message = hasDetail ? `${summary.replace(/\.$/, '')}: ${body.detail}` : summary;
+  // While its webhook is down a node refuses good tokens too, so that counts as a request to try later.
+  if (response.status === 403 && String(body.detail).includes('(webhook) failed'))
+    return new NodeError(429, 'access-unavailable', `Cannot check access: ${body.detail}`, WEBHOOK_RETRY_SECONDS, body);
   const after = Number.parseFloat(response.headers.get('retry-after') ?? '');
   const retryAfter = Number.isFinite(after) ? Math.min(Math.max(after, 0), 60) : null;
   return new NodeError(response.status, slug, message, retryAfter, body);

@@ -1,5 +1,6 @@
 // A room's WebSocket: moves to another node without a gap, and repeats unanswered messages.
 import { PlayerError, explain } from './errors.js';
+import { present } from './renewal.js';
 import { DENIED, hasStatus, json, withQuery } from './request.js';
 import { Route } from './route.js';
 import { Servers, baseOf } from './servers.js';
@@ -39,6 +40,7 @@ export class RoomLink {
    * @type {WebSocket | null}
    */
   #socket = null;
+  #socketEnded = new AbortController();
   /** @type {string | null} */
   #cursor = null;
   /**
@@ -51,7 +53,7 @@ export class RoomLink {
   #receivedAt = 0;
   /** @type {{since: number, done: () => void} | null} */
   #expecting = null;
-  /** @type {Map<string, {message: object, tries: number, resolve: (receipt: Receipt) => void}>} */
+  /** @type {Map<string, {message: {id: string, kind?: string}, tries: number, resolve: (receipt: Receipt) => void}>} */
   #unanswered = new Map();
 
   /**
@@ -89,8 +91,12 @@ export class RoomLink {
   async #renew() {
     const [socket, token] = [this.#socket, this.#token.value];
     if (!socket) return;
-    // No answer counts as a refusal.
-    const receipt = token ? await this.send({ kind: 'token', token }).catch(() => null) : null;
+    const send = async () => {
+      const answer = await this.send({ kind: 'token', token });
+      if (answer.kind === 'error') throw new Error(answer.detail);
+      return answer;
+    };
+    const receipt = token ? await present(this.#token, send, this.#socketEnded.signal) : null;
     if (socket !== this.#socket || token !== this.#token.value) return;
     if (!receipt?.accepted) {
       socket.close();
@@ -177,6 +183,7 @@ export class RoomLink {
     if (!this.#isSynced && this.#cursor !== null) this.#receive({ kind: 'gap', cursor: '', time: this.time });
     const socket = new WebSocket(withQuery(url.replace(/^http/, 'ws'), { after: this.#cursor }));
     const ended = new AbortController();
+    this.#socketEnded = ended;
     let code = 0;
     socket.addEventListener(
       'close',
@@ -231,7 +238,8 @@ export class RoomLink {
     if (kind === 'receipt' || kind === 'error') {
       this.#takeAnswer(/** @type {Receipt} */ (message));
     } else if (kind === 'welcome') {
-      for (const id of this.#unanswered.keys()) this.#try(id);
+      // A token was meant for the last connection.
+      for (const [id, asked] of this.#unanswered) if (asked.message.kind !== 'token') this.#try(id);
       this.#handlers.onMessage(message);
       if (this.#tokenInUse !== this.#token.value) this.#renew();
     } else if (kind !== 'pong') {
@@ -245,7 +253,9 @@ export class RoomLink {
   #takeAnswer(answer) {
     const asked = this.#unanswered.get(answer.id);
     // A limit that a repeat runs into says nothing about the first try.
-    if (answer.kind === 'error' || (answer.reason === 'too-many' && Number(asked?.tries) > 1)) {
+    const isUndecided = answer.kind === 'error' || (answer.reason === 'too-many' && Number(asked?.tries) > 1);
+    // A token is in no hurry, so `present` repeats it more slowly.
+    if (isUndecided && asked?.message.kind !== 'token') {
       setTimeout(() => this.#try(answer.id), REPEAT_AFTER_MS);
     } else {
       asked?.resolve(answer);

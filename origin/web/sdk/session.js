@@ -1,6 +1,7 @@
 // WHIP and WHEP signalling: offer and answer, trickle ICE, and teardown.
-import { NodeError, UNAVAILABLE, hasStatus, messageOf, problem, request, withQuery } from './request.js';
-import { backOff, firstOf, pause } from './waiting.js';
+import { present } from './renewal.js';
+import { NodeError, messageOf, problem, request, withQuery } from './request.js';
+import { firstOf, pause } from './waiting.js';
 
 /** @import { Token } from './token.js' */
 
@@ -12,7 +13,6 @@ const SILENCE_MS = 1000;
 const SILENCE_MAX_MS = 16_000;
 /** A TURN server that works has given an address by then. */
 const RELAY_WAIT_MS = 2000;
-const RENEWAL_TRIES = 6;
 /** Link relation of a session's layer resource (WHEP core extensions). */
 const LAYERS = 'urn:ietf:params:whep:ext:core:layer';
 
@@ -215,25 +215,18 @@ export class Session {
     if (this.#location && new URL(this.#location).searchParams.get('token') !== token.value) this.#renew(token);
   }
 
-  /**
-   * After a refusal the session lasts as long as its old token, and the next one begins with the new.
-   * @param {Token} source
-   */
+  /** @param {Token} source */
   async #renew(source) {
     const token = source.value;
-    for (let tries = 0; token && token === source.value && this.#location && tries < RENEWAL_TRIES; tries += 1) {
-      try {
-        const signal = AbortSignal.timeout(2 * QUERY_TIMEOUT_MS);
-        await request(`${this.location}/token`, { method: 'POST', body: JSON.stringify({ token }), signal });
-        this.#location &&= withQuery(this.#location, { token });
-        this.layers &&= withQuery(this.layers, { token });
-        return;
-      } catch (error) {
-        if (!this.#ended) console.warn('the session has not taken the fresh token:', messageOf(error));
-        if (!hasStatus(error, 429, ...UNAVAILABLE)) return;
-        await pause(backOff(tries));
-      }
-    }
+    if (!token) return;
+    const send = () => {
+      const signal = AbortSignal.timeout(2 * QUERY_TIMEOUT_MS);
+      return request(`${this.location}/token`, { method: 'POST', body: JSON.stringify({ token }), signal });
+    };
+    // With 404 the session is gone, or its node is of a release that renews none.
+    if (!(await present(source, send, this.#ending.signal, [404]))) return;
+    this.#location &&= withQuery(this.#location, { token });
+    this.layers &&= withQuery(this.layers, { token });
   }
 
   /** Whether the node still has the session; null if it does not answer. */

@@ -1,10 +1,13 @@
-// What the library concludes when it asks a node for its session.
+// What the library concludes when it asks a node for its session, or gives it a fresh token.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import http from 'node:http';
 import { test } from 'node:test';
-import { problem } from '../../../origin/web/sdk/request.js';
+import { setImmediate as settle } from 'node:timers/promises';
+import { Pass } from '../../../origin/web/sdk/pass.js';
+import { NodeError, problem } from '../../../origin/web/sdk/request.js';
 import { Session } from '../../../origin/web/sdk/session.js';
+import { Token } from '../../../origin/web/sdk/token.js';
 
 /** A peer connection that only negotiates. */
 const idleConnection = () =>
@@ -12,6 +15,7 @@ const idleConnection = () =>
     createOffer: () => ({ sdp: 'v=0\r\n' }),
     setLocalDescription() {},
     setRemoteDescription() {},
+    close() {},
   });
 
 for (const [status, exists] of [
@@ -42,3 +46,84 @@ test("a node's refusal reads as one sentence", async () => {
     'Another publisher is using this stream name: stop it',
   );
 });
+
+/** Each starts to follow `token`. It takes its statuses from `answer`, and `inUse` is the token of its addresses. */
+const HOLDERS = {
+  async 'a WebRTC session'(t, token, answer) {
+    const headers = { location: '/whep/a/1', link: '</whep/a/1/layer>; rel="urn:ietf:params:whep:ext:core:layer"' };
+    t.mock.method(globalThis, 'fetch', async (url, { body }) => {
+      if (!url.endsWith('/token')) return new Response('v=0', { status: 201, headers });
+      const status = await answer(JSON.parse(body).token);
+      if (status === 0) throw new TypeError('failed to fetch');
+      return new Response(null, { status });
+    });
+    const session = new Session(idleConnection());
+    await session.open('http://127.0.0.1/whep/a?token=old', t.signal);
+    session.followToken(token);
+    return { inUse: () => new URL(session.layers).searchParams.get('token'), end: () => session.end() };
+  },
+  'an HTTP pass'(t, token, answer) {
+    const [pass, ended] = [new Pass(), new AbortController()];
+    const load = async () => {
+      const { value } = token;
+      const status = await answer(value);
+      if (status !== 200) throw new NodeError(status, '', 'it has failed', null);
+      return `#EXTM3U\n-/~${value}/video/index.m3u8\n`;
+    };
+    pass.follow(token, load, ended.signal);
+    return { inUse: () => /~(\w+)/.exec(pass.apply('-/~old/video/1.m4s'))[1], end: () => ended.abort() };
+  },
+};
+
+for (const [name, start] of Object.entries(HOLDERS)) {
+  /** Gives it the token `fresh`, in virtual time. */
+  const renew = async (t, statusFor) => {
+    t.mock.timers.enable({ apis: ['setTimeout'] });
+    const warnings = t.mock.method(console, 'warn', () => {}).mock;
+    const [token, asked] = [new Token('old'), []];
+    const holder = await start(t, token, (value) => asked.push(value) && statusFor(value));
+    token.replace('fresh');
+    const wait = async (seconds) => {
+      for (let second = 0; second < seconds; second += 1) {
+        t.mock.timers.tick(1000);
+        await settle();
+      }
+    };
+    return { ...holder, token, asked, warnings, wait };
+  };
+
+  for (const failure of [0, 429, 500, 503]) {
+    test(`${name} gets its fresh token after two minutes of status ${failure}`, async (t) => {
+      let status = failure;
+      const { wait, inUse, asked, warnings } = await renew(t, () => status);
+      await wait(120);
+      assert.deepEqual([inUse(), asked.length < 40, warnings.callCount()], ['old', true, 1]);
+      status = 200;
+      await wait(10);
+      assert.equal(inUse(), 'fresh');
+    });
+  }
+
+  for (const refusal of [401, 403]) {
+    test(`${name} keeps its old token after ${refusal}, and asks no more`, async (t) => {
+      const { wait, inUse, asked, warnings } = await renew(t, () => refusal);
+      await wait(60);
+      assert.deepEqual([inUse(), asked, warnings.callCount()], ['old', ['fresh'], 1]);
+    });
+  }
+
+  test(`${name} that has ended asks no more`, async (t) => {
+    const { wait, end, asked } = await renew(t, () => 503);
+    end();
+    await wait(60);
+    assert.deepEqual(asked, ['fresh']);
+  });
+
+  test(`${name} keeps the newest token when an older one is answered late`, async (t) => {
+    const late = () => new Promise((resolve) => setTimeout(() => resolve(200), 3000));
+    const { wait, inUse, token } = await renew(t, (value) => (value === 'fresh' ? late() : 200));
+    token.replace('fresher');
+    await wait(10);
+    assert.equal(inUse(), 'fresher');
+  });
+}

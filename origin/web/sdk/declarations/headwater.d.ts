@@ -6,6 +6,7 @@ declare const MESSAGES: {
 	"token-invalid": string;
 	"no-token": string;
 	"not-allowed": string;
+	"access-unavailable": string;
 	"payment-required": string;
 	"no-licence": string;
 	kicked: string;
@@ -39,7 +40,7 @@ export class PlayerError extends Error {
 	 * @type {string | null}
 	 */
 	url: string | null;
-	code: "not-allowed" | "unreachable" | "bad-address" | "insecure-source" | "token-required" | "token-expired" | "token-invalid" | "no-token" | "payment-required" | "no-licence" | "kicked" | "unsupported" | "not-live" | "stream-ended" | "no-recording" | "no-rewind" | "media-unreachable" | "overloaded" | "playback-failed" | "autoplay-blocked" | "slow-connection" | "wrong-clock" | "no-answer" | "not-connected";
+	code: "not-allowed" | "access-unavailable" | "unreachable" | "bad-address" | "insecure-source" | "token-required" | "token-expired" | "token-invalid" | "no-token" | "payment-required" | "no-licence" | "kicked" | "unsupported" | "not-live" | "stream-ended" | "no-recording" | "no-rewind" | "media-unreachable" | "overloaded" | "playback-failed" | "autoplay-blocked" | "slow-connection" | "wrong-clock" | "no-answer" | "not-connected";
 	reason: string;
 }
 export type ErrorCode = keyof typeof MESSAGES;
@@ -590,6 +591,7 @@ declare class Controls {
 		"token-invalid": string;
 		"no-token": string;
 		"not-allowed": string;
+		"access-unavailable": string;
 		"payment-required": string;
 		"no-licence": string;
 		kicked: string;
@@ -655,6 +657,7 @@ declare class Controls {
 		"token-invalid": string;
 		"no-token": string;
 		"not-allowed": string;
+		"access-unavailable": string;
 		"payment-required": string;
 		"no-licence": string;
 		kicked: string;
@@ -735,6 +738,7 @@ export const PLAYER_TEXTS: {
 	"token-invalid": string;
 	"no-token": string;
 	"not-allowed": string;
+	"access-unavailable": string;
 	"payment-required": string;
 	"no-licence": string;
 	kicked: string;
@@ -873,6 +877,7 @@ declare const PUBLISHER_MESSAGES: {
 	unreachable: string;
 	"media-unreachable": string;
 	"turn-failed": string;
+	"access-unavailable": string;
 	overloaded: string;
 	"publishing-failed": string;
 	"weak-uplink": string;
@@ -888,7 +893,7 @@ export class PublisherError extends Error {
 	constructor(code: PublisherErrorCode, reason?: string);
 	/** Whether the publisher has stopped. */
 	fatal: boolean;
-	code: "not-allowed" | "stream-busy" | "unreachable" | "bad-address" | "insecure-source" | "token-required" | "token-expired" | "token-invalid" | "no-token" | "kicked" | "unsupported" | "media-unreachable" | "overloaded" | "insecure-page" | "permission-denied" | "screen-denied" | "device-busy" | "device-missing" | "no-camera" | "no-microphone" | "camera-unplugged" | "microphone-unplugged" | "no-frames" | "device-suspended" | "capture-failed" | "taken-over" | "refused" | "turn-failed" | "publishing-failed" | "weak-uplink" | "cpu-overloaded";
+	code: "not-allowed" | "stream-busy" | "access-unavailable" | "unreachable" | "bad-address" | "insecure-source" | "token-required" | "token-expired" | "token-invalid" | "no-token" | "kicked" | "unsupported" | "media-unreachable" | "overloaded" | "insecure-page" | "permission-denied" | "screen-denied" | "device-busy" | "device-missing" | "no-camera" | "no-microphone" | "camera-unplugged" | "microphone-unplugged" | "no-frames" | "device-suspended" | "capture-failed" | "taken-over" | "refused" | "turn-failed" | "publishing-failed" | "weak-uplink" | "cpu-overloaded";
 	reason: string;
 }
 export type PublisherErrorCode = keyof typeof PUBLISHER_MESSAGES;
@@ -1076,6 +1081,7 @@ export const PUBLISHER_TEXTS: {
 	unreachable: string;
 	"media-unreachable": string;
 	"turn-failed": string;
+	"access-unavailable": string;
 	overloaded: string;
 	"publishing-failed": string;
 	"weak-uplink": string;
