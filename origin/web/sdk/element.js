@@ -32,6 +32,9 @@ export class HeadwaterPlayer extends PlayerElementBase {
    * @type {Promise<string | null> | null}
    */
   #thumbnail = null;
+  /** @type {IntersectionObserver | null} */
+  #viewport = null;
+  #hasBeenInView = false;
 
   get video() {
     return this.ui.video;
@@ -216,6 +219,8 @@ export class HeadwaterPlayer extends PlayerElementBase {
   #update() {
     if (this.isConnected && !this.#isStale) return;
     const wasRunning = this.player?.running;
+    this.#viewport?.disconnect();
+    this.#hasBeenInView = false;
     this.player?.stop();
     this.player = null;
     this.video.removeAttribute('poster');
@@ -240,7 +245,19 @@ export class HeadwaterPlayer extends PlayerElementBase {
     for (const type of ['state', 'time']) player.addEventListener(type, () => this.#showInMediaSession(player));
     player.addEventListener('state', () => this.#showPoster());
     if (wasRunning || this.hasAttribute('autoplay')) player.play();
+    if (player.recorded && this.getAttribute('preload') !== 'none') this.#preloadInView();
     this.#showPoster();
+  }
+
+  /** A page may list a hundred recordings, so each is preloaded only once it is in view. */
+  #preloadInView() {
+    this.#viewport = new IntersectionObserver((entries, observer) => {
+      if (!entries.some(({ isIntersecting }) => isIntersecting)) return;
+      observer.disconnect();
+      this.#hasBeenInView = true;
+      this.#showPoster();
+    });
+    this.#viewport.observe(this);
   }
 
   /** @param {Player} player */
@@ -258,7 +275,8 @@ export class HeadwaterPlayer extends PlayerElementBase {
   async #showPoster() {
     const { player, poster, video } = this;
     const hasPlayed = () => typeof player?.stats.startupMs === 'number';
-    const isWaiting = ['idle', 'paused'].includes(this.state);
+    const isWaiting = ['idle', 'paused'].includes(this.state) && (!player?.recorded || this.#hasBeenInView);
+    if (isWaiting && !hasPlayed()) player?.preload();
     if (hasPlayed() || poster === 'none') video.removeAttribute('poster');
     else if (poster) video.poster = poster;
     else if (isWaiting && player) {

@@ -6,6 +6,7 @@ import { Hold } from './hold.js';
 import { Interstitials } from './interstitials.js';
 import { matchLanguage } from './language.js';
 import { Lateness } from './lateness.js';
+import { Preload } from './preload.js';
 import { DENIED, hasStatus, withQuery } from './request.js';
 import { Route } from './route.js';
 import { PROBE_MS, Servers, baseOf, lives } from './servers.js';
@@ -60,6 +61,8 @@ export class Player extends PlayerBase {
   #options;
   #token;
   #timeshift;
+  /** @type {Preload | null} */
+  #preload = null;
   /** Ends the current attempt, or the wait for the next, because the viewer has chosen another time or language. */
   #choice = new AbortController();
   /** Whether the viewer has paused a recording or the past, which stay loaded. */
@@ -209,14 +212,36 @@ export class Player extends PlayerBase {
    * @param {TokenSource} token
    */
   set token(token) {
-    if (this.#token.replace(token) && this.state === 'failed') this.play();
+    if (!this.#token.replace(token)) return;
+    if (!this.#timeshift.preloaded) this.#dropPreload();
+    if (this.state === 'failed') this.play();
   }
 
-  /** The address of a live stream's newest keyframe; null for a recording, and if `src` or the token is faulty. */
+  /** Gets a recording's `seekable` and `languages` without playing it. After a failure they stay unknown. */
+  async preload() {
+    const { selection } = this.#timeshift;
+    if (!selection) return;
+    this.#preload ??= new Preload(selection, this.#newServers(), this.#token);
+    const archive = await this.#preload.archive;
+    if (!archive || archive === this.#timeshift.preloaded) return;
+    this.#timeshift.preloaded = archive;
+    this.#emitTime();
+    this.#emitLanguage();
+  }
+
+  #dropPreload() {
+    this.#preload?.close();
+    this.#preload = null;
+  }
+
+  /** The address of a live stream's newest keyframe, or of a recording's first frame; null if there is none. */
   async thumbnail() {
+    if (this.recorded) {
+      await this.preload();
+      return this.#preload?.image() ?? null;
+    }
     try {
       const { base, stream } = parseSource(this.#options.src);
-      if (this.recorded) return null;
       return withQuery(`${base}/api/v1/streams/${stream}/-/thumbnail.jpg`, { token: await this.#token.once() });
     } catch {
       // `play` reports it.
@@ -287,6 +312,7 @@ export class Player extends PlayerBase {
   /** Disconnects, and clears the screen. */
   stop() {
     this.#end();
+    this.#dropPreload();
     this.#hold.drop();
     this.#mediaTime = this.#timeshift.position = null;
     this.#setState('idle');
@@ -324,12 +350,17 @@ export class Player extends PlayerBase {
     this.#lateness.restart();
   }
 
+  #newServers() {
+    const { src, servers } = this.#options;
+    const given = (servers ?? []).map((one) => baseOf(one)).filter((one) => one !== null);
+    return new Servers(parseSource(src).base, given);
+  }
+
   /** @param {AbortSignal} signal */
   async #playUntil(signal) {
     const options = this.#options;
-    const { base, stream } = parseSource(options.src);
-    const given = (options.servers ?? []).map((one) => baseOf(one)).filter((one) => one !== null);
-    const servers = new Servers(base, given);
+    const { stream } = parseSource(options.src);
+    const servers = this.#newServers();
     const route = new Route(servers, () => this.#onRouteChange());
     const attempts = new Attempts(options.protocol, this.video, route);
     this.route = route;

@@ -44,6 +44,19 @@ const USUAL_CODECS = {
   mp4a: 'mp4a.40.2',
 };
 
+/**
+ * What a source buffer must be told about an init section. Throws if the browser cannot play it.
+ * @param {RecordedTrack} track
+ * @param {Uint8Array} [init]
+ */
+export function formatOf({ codecs, height }, init) {
+  const format = init ? readInit(init).format : '';
+  const codec = codecs.find((one) => one.toLowerCase().startsWith(format)) ?? USUAL_CODECS[format] ?? format;
+  if (!mediaSourceClass().isTypeSupported(mimeTypeOf({ codec, height })))
+    throw new PlayerError('unsupported', `it lacks ${codec}`);
+  return { codec, height };
+}
+
 /** @implements {Engine} */
 export class RecordedEngine {
   /** @readonly */
@@ -161,12 +174,8 @@ export class RecordedEngine {
   }
 
   /** @param {Lane} lane */
-  #renditionOf({ track: { codecs, height }, init }) {
-    const format = init ? readInit(init.bytes).format : '';
-    const codec = codecs.find((one) => one.toLowerCase().startsWith(format)) ?? USUAL_CODECS[format] ?? format;
-    if (!mediaSourceClass().isTypeSupported(mimeTypeOf({ codec, height })))
-      throw new PlayerError('unsupported', `it lacks ${codec}`);
-    return { codec, height };
+  #renditionOf({ track, init }) {
+    return formatOf(track, init?.bytes);
   }
 
   /**

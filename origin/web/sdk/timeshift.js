@@ -23,6 +23,11 @@ export class Timeshift {
    * @type {number | null}
    */
   position = null;
+  /**
+   * The selection as it was listed before it played.
+   * @type {Archive | null}
+   */
+  preloaded = null;
   /** @type {Archive | null} */
   #archive = null;
   /**
@@ -45,7 +50,7 @@ export class Timeshift {
 
   /** @returns {TimeRange | null} */
   get range() {
-    if (this.selection) return (this.#known = this.#archive?.range ?? this.#known);
+    if (this.selection) return (this.#known = this.#archive?.range ?? this.#known ?? this.preloaded?.range ?? null);
     const [{ recordedFrom }, now] = [this.#status, this.#status.time()];
     // What this player has seen being recorded stays within reach after the recording.
     if (recordedFrom) this.#recorded = { start: Math.min(recordedFrom, this.#recorded?.start ?? Infinity), end: now };
@@ -56,7 +61,8 @@ export class Timeshift {
 
   /** The archive's, while that plays. */
   get languages() {
-    const tags = this.#archive?.tracks.map(({ language }) => language).filter(Boolean) ?? [];
+    const listed = this.#archive?.tracks.length ? this.#archive : this.preloaded;
+    const tags = listed?.tracks.map(({ language }) => language).filter(Boolean) ?? [];
     return tags.length > 0 ? [...new Set(tags)] : null;
   }
 

@@ -1,42 +1,27 @@
 // The player in a stream's past and in recordings, its languages, and what else viewers take for granted.
 // `tests/run long rewind` goes back ten minutes.
 import assert from 'node:assert/strict';
+import fs from 'node:fs';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { moreFrames, openCustomer, propertiesOf, toneOfPlayer, untilElement } from '../lib/customer.mjs';
+import { moreFrames, openCustomer, propertiesOf } from '../lib/customer.mjs';
 import { useFixture } from '../lib/fixture.mjs';
 import { secondsOr } from '../lib/options.mjs';
-import { Program } from '../lib/processes.mjs';
 import { checkScreen } from '../lib/screens.mjs';
-import { scratchFolder, send } from '../lib/services.mjs';
+import { download, ffmpeg, scratchFolder, send } from '../lib/services.mjs';
+import { call, player, playsAt, playsLive, publishLanguages, speaks, untilRecorded } from '../lib/timeshift.mjs';
 import { KEYS, sign } from '../lib/tokens.mjs';
 import { until } from '../lib/wait.mjs';
 
 const BACK_S = secondsOr(30);
-const TONES = { en: 440, de: 880 };
 const token = sign({ play: ['**'] });
 
 const fixture = useFixture('rewind', {
   env: { ...KEYS, HEADWATER_RECORD: `[{streams="**",to="${scratchFolder()}"}]` },
 });
 
-function publish(stream) {
-  const inputs = ['testsrc2=s=320x180:r=15', ...Object.values(TONES).map((hertz) => `sine=f=${hertz}:r=48000`)];
-  const target = `srt://127.0.0.1:${fixture.node.ports.srt}?streamid=publish:${stream}:${sign({ publish: [stream] })}`;
-  const args = `-nostdin -v warning ${inputs.map((one) => `-re -f lavfi -i ${one}`).join(' ')} -map 0 -map 1 -map 2
-    -c:v libx264 -preset ultrafast -tune zerolatency -g 30 -c:a aac -aac_coder fast
-    -metadata:s:a:0 language=eng -metadata:s:a:1 language=deu -f mpegts ${target}`;
-  return fixture.keep(new Program(`rewind-${stream}`, 'ffmpeg', args.split(/\s+/)));
-}
-
-/** Waits until so much is recorded, and returns the recording. */
-function recorded(stream, seconds, timeoutMs = 30_000 + seconds * 1000) {
-  const probe = async () => {
-    const [recording] = (await fixture.node.api(`/api/v1/recordings?stream=${stream}`)).recordings;
-    return Date.parse(recording.end) - Date.parse(recording.start) >= seconds * 1000 && recording;
-  };
-  return until(`${seconds} s of ${stream} are recorded`, probe, timeoutMs);
-}
+const publish = (stream) => fixture.keep(publishLanguages(fixture.node, stream));
+const recorded = (stream, seconds) => untilRecorded(fixture.node, stream, seconds);
 
 const watch = (t, name, path, attributes = 'autoplay muted', options = {}) =>
   openCustomer(
@@ -46,23 +31,6 @@ const watch = (t, name, path, attributes = 'autoplay muted', options = {}) =>
     `<headwater-player id="player" src="${fixture.node.url}${path}" token="${token}" ${attributes}></headwater-player>`,
     options,
   );
-const player = (page, what, isWanted) => untilElement(page, 'player', what, isWanted);
-const playsLive = (page, protocol) =>
-  player(
-    page,
-    `plays live by ${protocol}`,
-    ({ state, live, stats }) => state === 'playing' && live && stats.protocol === protocol,
-  );
-const playsAt = (page, time) =>
-  player(
-    page,
-    `plays at ${time}`,
-    ({ state, mediaTime }) => state === 'playing' && mediaTime > time - 500 && mediaTime < time + 4000,
-  );
-const speaks = (page, language) =>
-  until(`it speaks ${language}`, async () => Math.abs((await toneOfPlayer(page, 'player')) - TONES[language]) < 30);
-const call = (page, method, ...values) =>
-  page.locator('#player').evaluate((element, [name, given]) => element[name](...given), [method, values]);
 
 async function tabTo(page, label) {
   const focused = () =>
@@ -151,9 +119,8 @@ test('a recording plays over a pause to its end, seeks, and plays again', async 
 });
 
 test('a clip plays from its first frame to its last, past a missing segment', async (t) => {
-  const from = Date.parse((await recorded('match', 14)).start) + 3000;
-  const query = new URLSearchParams({ from: new Date(from).toISOString(), to: new Date(from + 6000).toISOString() });
-  const page = await watch(t, 'clip', `/vod/match/clip.m3u8?${query}`, 'muted');
+  const { from, path } = await clipOfMatch();
+  const page = await watch(t, 'clip', path, 'muted preload="none"');
   let segments = 0;
   await page.route(/video.*\.m4s/, (route) =>
     (segments += 1) === 2
@@ -177,6 +144,64 @@ test('a clip plays from its first frame to its last, past a missing segment', as
 
   const missing = await watch(t, 'missing', '/vod/match/20200101T000000.000Z/index.m3u8');
   await missing.getByText('This recording is not available.').waitFor();
+});
+
+/** Six seconds of `match`, from within a segment. */
+async function clipOfMatch() {
+  const from = Date.parse((await recorded('match', 14)).start) + 3000;
+  const query = new URLSearchParams({ from: new Date(from).toISOString(), to: new Date(from + 6000).toISOString() });
+  return { from, path: `/vod/match/clip.m3u8?${query}` };
+}
+
+test('a clip that comes into view shows its first frame, its length and its languages', async (t) => {
+  const { from, path } = await clipOfMatch();
+  const page = await watch(t, 'preload', path, 'muted style="margin-top: 200vh"');
+  const fetched = (text) =>
+    page.evaluate((part) => performance.getEntries().filter(({ name }) => name.includes(part)).length, text);
+  await sleep(500);
+  assert.equal(await fetched('/vod/'), 0);
+  await page.locator('#player').evaluate((element) => element.removeAttribute('style'));
+  await page.getByText('0:00 / 0:06').waitFor();
+  const poster = await until('it has a poster', () => page.locator('video').getAttribute('poster'));
+  assert.deepEqual([await fetched('.m4s'), (await propertiesOf(page, 'player', 'state')).state], [1, 'idle']);
+
+  const folder = scratchFolder();
+  fs.writeFileSync(`${folder}/poster.jpg`, await download(poster));
+  fs.writeFileSync(
+    `${folder}/clip.mp4`,
+    await download(`${fixture.node.url}${path.replace('m3u8', 'mp4')}&token=${token}`),
+  );
+  const compared = ffmpeg(`-i ${folder}/clip.mp4 -i ${folder}/poster.jpg -an -lavfi psnr=stats_file=- -f null -`);
+  const likeness = [...compared.matchAll(/psnr_y:(\S+)/g)].map(([, decibels]) => Number(decibels));
+  assert.ok(likeness.indexOf(Math.max(...likeness)) === 0, `ffmpeg finds it most like the first frame: ${likeness}`);
+  await checkScreen(page, 'preloaded');
+
+  await page.getByLabel('Audio language').selectOption('Deutsch');
+  await call(page, 'seek', from + 1000);
+  await page.getByRole('button', { name: 'Start playing' }).click();
+  await playsAt(page, from + 1000);
+});
+
+test('a clip that is not preloaded still plays, and takes no session from the live player', async (t) => {
+  const { from, path } = await clipOfMatch();
+  const single = sign({ play: ['match'], sub: 'ann', max_sessions: 1 });
+  const tags = `<headwater-player id="live" src="${fixture.node.url}/match" token="${single}" protocol="http" autoplay muted>
+    </headwater-player><headwater-player id="player" token="${single}" muted></headwater-player>`;
+  const page = await openCustomer(t, fixture, 'rewind-single', tags);
+  await moreFrames(page, 'live');
+  const set = (properties) =>
+    page.locator('#player').evaluate((one, given) => void Object.assign(one, given), properties);
+  const [refusal] = await Promise.all([page.waitForResponse(/clip\.m3u8/), set({ src: fixture.node.url + path })]);
+  assert.equal(refusal.status(), 409);
+  await moreFrames(page, 'live');
+  assert.equal((await propertiesOf(page, 'live', 'stats')).stats.reconnects, 0);
+
+  await page.route(/vod.*\.m4s/, (route) => route.abort(), { times: 1 });
+  await Promise.all([page.waitForEvent('requestfailed', (request) => request.url().includes('/vod/')), set({ token })]);
+  await page.getByText('0:00 / 0:06').waitFor();
+  await call(page, 'play');
+  await playsAt(page, from);
+  assert.deepEqual(page.failures, []);
 });
 
 test('by keyboard alone, a viewer goes back, changes the language and returns to live', async (t) => {

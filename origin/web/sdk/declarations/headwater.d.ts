@@ -554,7 +554,9 @@ export class Player extends Player_base {
 	set token(token: TokenSource);
 	/** @returns {string | null} */
 	get token(): string | null;
-	/** The address of a live stream's newest keyframe; null for a recording, and if `src` or the token is faulty. */
+	/** Gets a recording's `seekable` and `languages` without playing it. After a failure they stay unknown. */
+	preload(): Promise<void>;
+	/** The address of a live stream's newest keyframe, or of a recording's first frame; null if there is none. */
 	thumbnail(): Promise<string | null>;
 	/**
 	 * Goes to the nearest time in `seekable`. The last seconds of a live stream mean live.

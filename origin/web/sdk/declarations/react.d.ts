@@ -16,6 +16,7 @@ interface PlayerAttributes {
   'target-latency'?: string;
   servers?: string;
   dvr?: string;
+  preload?: 'none';
   'media-title'?: string;
   'media-session'?: 'none';
 }

@@ -1,0 +1,96 @@
+// Languages and the past at relays, through a failover, and with encryption.
+import assert from 'node:assert/strict';
+import { before, test } from 'node:test';
+import { moreFrames, openCustomer } from '../lib/customer.mjs';
+import { useFixture } from '../lib/fixture.mjs';
+import { startNode } from '../lib/node.mjs';
+import { scratchFolder } from '../lib/services.mjs';
+import { call, player, playsAt, playsLive, publishLanguages, speaks, untilRecorded } from '../lib/timeshift.mjs';
+import { KEYS, sign } from '../lib/tokens.mjs';
+import { until } from '../lib/wait.mjs';
+
+const RECORD = { HEADWATER_RECORD: `[{streams="**",to="${scratchFolder()}"}]` };
+const token = sign({ play: ['**'] });
+const fixture = useFixture('rewind-cluster', {
+  env: { ...KEYS, ...RECORD, HEADWATER_DRM: '[{streams="locked",rotate="5s"}]' },
+});
+before(async () => {
+  await until('the origin runs', () => fixture.node, 60_000);
+  for (const stream of ['match', 'locked']) fixture.keep(publishLanguages(fixture.node, stream));
+  await untilRecorded(fixture.node, 'match', 2);
+});
+
+async function startRelay(t, name, env = {}) {
+  const options = { join: fixture.node, relay: true, args: ['--name', name], env: { ...RECORD, ...env } };
+  const relay = await startNode(`rewind-cluster-${name}`, options);
+  t.after(() => relay.kill());
+  return relay;
+}
+
+function watch(t, name, src, attributes = 'autoplay') {
+  const tag = `<headwater-player id="player" src="${src}" token="${token}" muted ${attributes}></headwater-player>`;
+  return openCustomer(t, fixture, `rewind-cluster-${name}`, tag);
+}
+
+test('a language that a node cannot convert is refused by WHEP, and plays by HTTP', async (t) => {
+  const relay = await startRelay(t, 'full', { HEADWATER_LIMITS__AUDIO_BRIDGES: '0' });
+  const page = await watch(t, 'full', `${relay.url}/match`);
+  await playsLive(page, 'webrtc');
+  const [refusal] = await Promise.all([
+    page.waitForResponse((response) => response.url().includes('language=de')),
+    page.getByLabel('Audio language').selectOption('Deutsch'),
+  ]);
+  assert.equal(refusal.status(), 422);
+  assert.match((await refusal.json()).detail, /cannot be converted to Opus/);
+  await playsLive(page, 'http');
+  await speaks(page, 'de');
+});
+
+test('a relay plays a further language by WebRTC, and its loss costs neither the place nor the language', async (t) => {
+  const relay = await startRelay(t, 'lost');
+  const page = await watch(t, 'lost', `${relay.url}/match`, 'autoplay language="de"');
+  assert.equal((await playsLive(page, 'webrtc')).stats.node, 'lost');
+  await speaks(page, 'de');
+  const start = Date.parse((await untilRecorded(fixture.node, 'match', 8)).start);
+  await call(page, 'seek', start);
+  await playsAt(page, start);
+  await relay.program.kill();
+  const bufferedTo = await page
+    .locator('#player')
+    .evaluate(({ mediaTime, video }) => mediaTime + 1000 * (video.buffered.end(0) - video.currentTime));
+  const { live, stats } = await playsAt(page, bufferedTo + 1500);
+  assert.deepEqual([live, stats.reconnects, stats.node === 'lost'], [false, 0, false]);
+  await speaks(page, 'de');
+  await call(page, 'goLive');
+  await playsLive(page, 'webrtc');
+  await speaks(page, 'de');
+  assert.deepEqual(page.failures, []);
+});
+
+test('an encrypted stream rewinds to keys that have been rotated, and returns to live', async (t) => {
+  const start = Date.parse((await untilRecorded(fixture.node, 'locked', 16)).start);
+  const page = await watch(t, 'locked', `${fixture.node.url}/locked`);
+  await playsLive(page, 'http');
+  const keys = new Set();
+  page.on('request', (request) => {
+    if (request.url().includes('/drm/clearkey')) keys.add(request.postDataJSON().kids[0]);
+  });
+  await call(page, 'seek', start);
+  await playsAt(page, start);
+  await playsAt(page, start + 7000);
+  assert.ok(keys.size > 1);
+  await call(page, 'goLive');
+  assert.equal((await playsLive(page, 'http')).stats.reconnects, 0);
+  await moreFrames(page, 'player');
+  assert.deepEqual(page.failures, []);
+});
+
+test('an encrypted recording shows its length, and gets no licence before it plays', async (t) => {
+  const { playlist, start } = await untilRecorded(fixture.node, 'locked', 4);
+  const page = await watch(t, 'preload', fixture.node.url + playlist, '');
+  await player(page, 'has a length', ({ seekable }) => seekable);
+  assert.equal(await page.locator('#player').evaluate((element) => element.player.thumbnail()), null);
+  assert.equal(await page.evaluate(() => performance.getEntries().some(({ name }) => name.includes('/drm/'))), false);
+  await call(page, 'play');
+  await playsAt(page, Date.parse(start));
+});
