@@ -8,7 +8,7 @@ import { Publisher } from './publishing.js';
 /** By a control's name, a state or an error's code. */
 export const PUBLISHER_TEXTS = {
   video: 'Preview of the outgoing video',
-  preview: 'Check camera and microphone',
+  preview: 'Preview camera and microphone',
   start: 'Go live',
   stop: 'Stop',
   mute: 'Mute microphone',
@@ -19,6 +19,10 @@ export const PUBLISHER_TEXTS = {
   'audio-only': 'Audio only',
   share: 'Share screen',
   'stop-sharing': 'Stop sharing',
+  screen: 'Your screen',
+  'hide-screen': 'Hide screen',
+  'show-screen': 'Show screen',
+  'screen-hidden': 'Your screen is hidden',
   level: 'Microphone level',
   camera: 'Camera',
   microphone: 'Microphone',
@@ -42,6 +46,9 @@ const MICROPHONE =
 const CAMERA = 'M3 6h13v4.5L21 7v10l-5-3.5V18H3z';
 const SLASH = 'M2 3.4 3.4 2 22 20.6 20.6 22z';
 const SCREEN = 'M2 4h20v14H2zM4 6v10h16V6zM8 19h8v2H8zM12 7l4 4h-3v4h-2v-4H8z';
+const EYE = 'M1 12q11-14 22 0-11 14-22 0zM8 12a4 4 0 0 0 8 0 4 4 0 0 0-8 0z';
+/** A second click on Stop within this time does not go live again. */
+const RESTART_GUARD_MS = 1000;
 /** The messages of the others say all that a user can act on. */
 const WITH_REASON = [
   'bad-address',
@@ -80,6 +87,7 @@ export class PublisherControls {
   #devices = { cameras: [], microphones: [] };
   /** @type {MediaStreamTrack | undefined} */
   #shown;
+  #stoppedAt = -Infinity;
 
   /**
    * @param {HTMLElement & {start(): Promise<void>, stop(): void, preview(): Promise<void>}} host
@@ -106,11 +114,15 @@ export class PublisherControls {
     );
     const { camera, microphone, audio } = this.#selects;
     this.#preview.addEventListener('click', () => host.preview());
-    this.#air.addEventListener('click', ({ detail: clicks }) => {
+    this.#air.addEventListener('click', ({ detail: clicks, timeStamp }) => {
       // The second click of a double click would undo the first.
       if (clicks > 1) return;
-      if (publisher.running) host.stop();
-      else host.start();
+      if (publisher.running) {
+        this.#stoppedAt = timeStamp;
+        host.stop();
+      } else if (timeStamp - this.#stoppedAt > RESTART_GUARD_MS) {
+        host.start();
+      }
     });
     this.#mute.addEventListener('click', () => (publisher.audioMuted = !publisher.audioMuted));
     this.#blank.addEventListener('click', () => (publisher.videoMuted = !publisher.videoMuted));
@@ -158,7 +170,8 @@ export class PublisherControls {
     this.#preview.hidden = isOpen || running || this.hasPageMedia;
     setText(this.#preview, this.#text('preview'));
     this.#caption.hidden = !isOpen || (Boolean(track) && !videoMuted);
-    setText(this.#caption, this.#text(track ? 'video-muted' : 'audio-only'));
+    const muted = sharingScreen ? 'screen-hidden' : 'video-muted';
+    setText(this.#caption, this.#text(track ? muted : 'audio-only'));
     this.#state.classList.toggle('live', state === 'live');
     setText(this.#state, this.#text(state));
     this.#level.follow(stream.getAudioTracks().at(0) ?? null);
@@ -178,7 +191,9 @@ export class PublisherControls {
   #showButtons() {
     const { audioMuted, videoMuted, sharingScreen, running } = this.#publisher;
     labelButton(this.#mute, this.#text(audioMuted ? 'unmute' : 'mute'), MICROPHONE + (audioMuted ? SLASH : ''));
-    labelButton(this.#blank, this.#text(videoMuted ? 'camera-on' : 'camera-off'), CAMERA + (videoMuted ? SLASH : ''));
+    const slash = videoMuted ? SLASH : '';
+    if (sharingScreen) labelButton(this.#blank, this.#text(videoMuted ? 'show-screen' : 'hide-screen'), EYE + slash);
+    else labelButton(this.#blank, this.#text(videoMuted ? 'camera-on' : 'camera-off'), CAMERA + slash);
     labelButton(this.#share, this.#text(sharingScreen ? 'stop-sharing' : 'share'), SCREEN);
     this.#mute.classList.toggle('off', audioMuted);
     this.#blank.classList.toggle('off', videoMuted);
@@ -220,8 +235,9 @@ export class PublisherControls {
     /** @type {[string, string][]} */
     const options = devices.map(({ deviceId, label }, at) => [deviceId, label || `${this.#text(name)} ${at + 1}`]);
     const chosen = options.find(([id]) => id === current)?.[0] ?? '';
+    const other = name === 'camera' && this.#publisher.sharingScreen ? 'screen' : 'choose';
     if (!chosen && options.length > 0)
-      options.unshift(['', this.#text(this.#publisher.stream.active ? 'choose' : 'default')]);
+      options.unshift(['', this.#text(this.#publisher.stream.active ? other : 'default')]);
     fillSelect(select, options, chosen);
     for (const option of select.options) option.disabled = !option.value;
   }

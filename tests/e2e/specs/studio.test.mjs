@@ -96,7 +96,7 @@ test('a viewer’s video goes on through mutes, another camera, the screen, fres
     `<headwater-player id="viewer" src="${viewed.url}/show" token="${sign({ play: ['show'] })}" autoplay></headwater-player>`,
   );
 
-  await press(page, 'Check camera and microphone');
+  await press(page, 'Preview camera and microphone');
   await until('the meter moves', () => page.getByRole('meter').evaluate((meter) => meter.value > 0.2));
   assert.deepEqual((await origin.api('/api/v1/streams')).streams, [], 'a preview is not on air');
   await press(page, 'Go live');
@@ -261,6 +261,11 @@ test('a double click acts once, and a stop during the offer does not block the n
   await isLive(page);
   await page.getByRole('button', { name: 'Stop', exact: true }).dblclick();
   assert.equal(await state(), 'idle');
+  await inPage(page, (publisher) => publisher.start());
+  await page.getByRole('button', { name: 'Stop', exact: true }).evaluate((button) => {
+    for (const click of [new MouseEvent('click'), new MouseEvent('click')]) button.dispatchEvent(click);
+  });
+  assert.equal(await state(), 'idle', 'so do two single clicks');
 
   await page.route('**/whip/hasty', async (route) => {
     const response = await route.fetch();
@@ -288,11 +293,15 @@ test('the screen is shown although the camera is off, which it is again afterwar
         .evaluate(({ stream }) => stream.getVideoTracks().map((one) => [one.label, one.enabled])[0]);
       return label.test(track[0]) && track[1] === enabled;
     });
-  await press(page, 'Check camera and microphone');
+  await press(page, 'Preview camera and microphone');
   await press(page, 'Turn camera off');
   await sends(/fake_device/, false);
   await press(page, 'Share screen');
   await sends(/screen/, true);
+  await press(page, 'Hide screen');
+  await page.getByText('Your screen is hidden').waitFor();
+  await press(page, 'Show screen');
+  await checkScreen(page, 'sharing');
   await press(page, 'Stop sharing');
   await sends(/fake_device/, false);
 });

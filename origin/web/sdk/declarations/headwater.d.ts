@@ -1100,6 +1100,10 @@ export const PUBLISHER_TEXTS: {
 	"audio-only": string;
 	share: string;
 	"stop-sharing": string;
+	screen: string;
+	"hide-screen": string;
+	"show-screen": string;
+	"screen-hidden": string;
 	level: string;
 	camera: string;
 	microphone: string;
