@@ -7,7 +7,7 @@ export const MESSAGES = {
   'token-required': 'This stream needs a token.',
   'token-expired': 'Your access to this stream has expired.',
   'token-invalid': 'This token is not valid.',
-  'no-token': 'This page could not get a token. Retrying',
+  'no-token': 'This page cannot confirm your access. Retrying',
   'not-allowed': 'You may not watch this stream.',
   'access-unavailable': 'Your access cannot be checked now. Retrying',
   'payment-required': 'This stream needs a ticket.',

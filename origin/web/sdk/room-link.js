@@ -50,6 +50,8 @@ export class RoomLink {
   #cluster = null;
   /** Whether the state and the history have all arrived. */
   #isSynced = false;
+  /** @type {PlayerError['code'] | null} */
+  #reported = null;
   #receivedAt = 0;
   /** @type {{since: number, done: () => void} | null} */
   #expecting = null;
@@ -126,8 +128,7 @@ export class RoomLink {
     const options = this.#options;
     const { base, stream, token } = parseSource(options.src);
     if (token && !this.#token.value && !this.#token.hasFunction) this.#token.replace(token);
-    const awaitToken = () =>
-      this.#token.ready(signal, (reason) => this.#handlers.onLost(new PlayerError('no-token', reason)));
+    const awaitToken = () => this.#token.ready(signal, (reason) => this.#report(new PlayerError('no-token', reason)));
     await awaitToken();
     if (signal.aborted) return;
     const servers = new Servers(
@@ -145,10 +146,12 @@ export class RoomLink {
       const url = withQuery(`${server.url}/rooms/${stream}`, { token: this.#tokenInUse, name: options.name });
       const { hasOpened, code } = await this.#listen(url, firstOf([signal, route.leaving]));
       if (signal.aborted) return;
-      if (hasOpened) [tries, mayAskAgain] = [0, this.#token.hasFunction];
-      this.#handlers.onLost(tries === REPORTED_TRIES ? new PlayerError('unreachable', 'no WebSocket opens') : null);
+      if (hasOpened) [tries, mayAskAgain, this.#reported] = [0, this.#token.hasFunction, null];
+      this.#handlers.onLost(null);
+      if (tries === REPORTED_TRIES && !this.#reported)
+        this.#report(new PlayerError('unreachable', 'no WebSocket opens'));
       if (route.server !== server) continue;
-      const refusal = hasOpened ? null : await this.#refusalOf(url);
+      const refusal = hasOpened ? null : await this.#refusalOf(url, signal);
       // A device that has slept has missed the renewal.
       if (hasStatus(refusal, ...DENIED) && mayAskAgain) {
         mayAskAgain = false;
@@ -164,13 +167,27 @@ export class RoomLink {
   }
 
   /**
+   * Reports each cause of an outage once.
+   * @param {PlayerError} error
+   */
+  #report(error) {
+    this.#handlers.onLost(error.code === this.#reported ? null : error);
+    this.#reported = error.code;
+  }
+
+  /**
    * Browsers hide why a WebSocket was refused, so this asks by HTTP.
    * @param {string} url
+   * @param {AbortSignal} signal
    */
-  #refusalOf(url) {
+  #refusalOf(url, signal) {
     return json(url, { method: 'POST', body: '{"kind":"ping"}' }).then(
       () => null,
-      (error) => (hasStatus(error, 400, 404, 413, ...DENIED) ? error : null),
+      (error) => {
+        const explained = explain(error);
+        if (explained.code === 'access-unavailable' && !signal.aborted) this.#report(explained);
+        return hasStatus(error, 400, 404, 413, ...DENIED) ? error : null;
+      },
     );
   }
 

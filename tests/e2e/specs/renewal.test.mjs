@@ -38,6 +38,8 @@ function shop(t, name, players, token, { before, node = fixture.node } = {}) {
     <script type="module">
       import { Room } from '${fixture.node.url}/sdk/headwater.js';
       window.room = new Room({ src: '${src}', token: getToken });
+      window.roomErrors = [];
+      room.addEventListener('error', ({ detail }) => roomErrors.push(detail.code));
       window.roomStates = [];
       room.addEventListener('state', ({ detail }) => roomStates.push(detail.state));
     </script>`;
@@ -87,7 +89,7 @@ test('while the page gets no token the player says so, and it goes on afterwards
   });
   for (let round = 0; round < 2; round += 1) {
     isDown = true;
-    await page.getByText('This page could not get a token').waitFor();
+    await page.getByText('This page cannot confirm your access').waitFor();
     isDown = false;
     await plays(page, 'http');
     await until('the room is open', () => page.evaluate(() => window.room.state === 'open'));
@@ -173,10 +175,12 @@ test('sessions outlast an outage of the operator’s webhook, and renewals and n
   }, `${node.url}/guest`);
   for (const id of ['#player', '#guest'])
     await newcomer.locator(id).getByText('Your access cannot be checked').waitFor();
+  await until('the room says so too', () => newcomer.evaluate(() => window.roomErrors.length > 0));
   isDown = false;
   await plays(newcomer, 'player');
   await untilElement(newcomer, 'guest', 'is live', ({ state }) => state === 'live');
   await until('the newcomer’s room is open', () => newcomer.evaluate(() => window.room.state === 'open'));
+  assert.deepEqual(await newcomer.evaluate(() => window.roomErrors), ['access-unavailable']);
   await until('each has succeeded', answered({ whep: 204, hls: 200, room: true }), 40_000);
   for (const id of Object.keys(ids)) assert.equal((await plays(page, id)).stats.reconnects, 0, id);
   assert.deepEqual(await page.evaluate(() => window.roomStates), ['open']);
