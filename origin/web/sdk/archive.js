@@ -74,6 +74,24 @@ export class Archive {
     return { start: Math.max(first.wall, from), end: last.wall + last.durationMs };
   }
 
+  /** Whether nothing more is being recorded, and `range` is final. */
+  get isComplete() {
+    return this.#listings.get(this.tracks[0])?.isComplete ?? false;
+  }
+
+  /** Lists the rest, after the recording has ended. */
+  async catchUp() {
+    const open = [...this.#listings].filter(([, { isComplete }]) => !isComplete);
+    // The first track's end stops the loading of all, so it comes last.
+    open.sort(([a], [b]) => this.tracks.indexOf(b) - this.tracks.indexOf(a));
+    for (const [track] of open) await this.extend(track);
+  }
+
+  /** Expects more, since another recording has begun. */
+  reopen() {
+    for (const listing of this.#listings.values()) listing.isComplete = false;
+  }
+
   async load() {
     if (this.tracks.length > 0) return;
     await this.#once(null, async () => {

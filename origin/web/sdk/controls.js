@@ -233,7 +233,8 @@ export class Controls {
     const key = /** @type {keyof PlayerTexts} */ (error?.message === message ? error.code : state);
     const translated = (message === PLAYER_TEXTS[key] && this.#texts[key]) || message;
     const text = (!ad && (isAudioOnly ? this.#text('audio-only') : translated)) || '';
-    const reason = error?.fatal && !['token-required', 'token-expired'].includes(error.code) ? error.reason : '';
+    const reason =
+      error?.fatal && !['token-required', 'token-expired', 'no-recording'].includes(error.code) ? error.reason : '';
     if (this.#message.textContent !== text + reason)
       this.#message.replaceChildren(text, ...(reason ? [create('small', {}, reason)] : []));
     // Most interruptions are over before a message would help.
@@ -241,7 +242,7 @@ export class Controls {
     // The button beside it says the same to those who see it.
     this.#message.classList.toggle('plain', !error);
     this.#centre.classList.toggle('locked', state === 'locked');
-    this.#start.hidden = !['idle', 'paused'].includes(state) && !this.#isOver;
+    this.#start.hidden = (!['idle', 'paused'].includes(state) && !this.#isOver) || (state === 'idle' && message !== '');
     labelButton(this.#start, this.#text(this.#isOver ? 'replay' : 'start'), ICONS[this.#isOver ? 'replay' : 'play']);
     this.#unmute.hidden = !this.audible.muted || this.#hasChosenAudio || state !== 'playing' || !stats?.audioCodec;
     setText(this.#unmute.children[1], this.#text('audio-on'));
@@ -279,7 +280,7 @@ export class Controls {
       values.map((value) => [value, value === 'auto' ? automatic : value]),
       chosen,
     );
-    this.#quality.hidden = qualities.length === 0 || !live;
+    this.#quality.hidden = qualities.length < (chosen === 'auto' ? 2 : 1) || !live;
     this.#quality.setAttribute('aria-label', this.#text('quality'));
     this.#language.hidden = languages.length < 2;
     this.#language.setAttribute('aria-label', this.#text('language'));

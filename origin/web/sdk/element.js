@@ -218,7 +218,8 @@ export class HeadwaterPlayer extends PlayerElementBase {
 
   #update() {
     if (this.isConnected && !this.#isStale) return;
-    const wasRunning = this.player?.running;
+    const isHeld = !this.live && ['paused', 'ended'].includes(this.state);
+    const wasRunning = this.player?.running && !isHeld;
     this.#viewport?.disconnect();
     this.#hasBeenInView = false;
     this.player?.stop();

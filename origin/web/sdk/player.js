@@ -32,6 +32,8 @@ const PREVIEW_MARGIN_MS = 1500;
 const PAYMENT_POLL_MS = 2000;
 /** After so many failures to play a live stream's past, the player returns to live. */
 const REWIND_TRIES = 4;
+/** For so long after an outage, a stream that is not live counts as interrupted: its publisher must reconnect too. */
+const COMEBACK_MS = 15_000;
 
 const PlayerBase = /** @type {new () => Emitter<PlayerEvents>} */ (EventTarget);
 
@@ -89,6 +91,8 @@ export class Player extends PlayerBase {
   #getsFrameCallbacks = false;
   /** @type {number[]} */
   #latencies = [];
+  /** When the node or its webhook was last found to be down. */
+  #outageAt = -Infinity;
   #lateness = new Lateness();
   /** The codes of the notices given in this run. */
   #noticed = new Set();
@@ -217,14 +221,23 @@ export class Player extends PlayerBase {
     if (this.state === 'failed') this.play();
   }
 
-  /** Gets a recording's `seekable` and `languages` without playing it. After a failure they stay unknown. */
+  /** Gets a recording's `seekable` and `languages` without playing it. One that is missing is an `error` event. */
   async preload() {
     const { selection } = this.#timeshift;
     if (!selection) return;
     this.#preload ??= new Preload(selection, this.#newServers(), this.#token);
-    const archive = await this.#preload.archive;
+    const preload = this.#preload;
+    const archive = await preload.archive;
+    if (preload !== this.#preload) return;
+    const { failure } = preload;
+    if (failure instanceof PlayerError && this.state === 'idle' && !this.error)
+      this.#fail(Object.assign(failure, { fatal: true }), 'idle');
     if (!archive || archive === this.#timeshift.preloaded) return;
     this.#timeshift.preloaded = archive;
+    if (this.state === 'idle') {
+      this.error = null;
+      this.#setState('idle');
+    }
     this.#emitTime();
     this.#emitLanguage();
   }
@@ -335,6 +348,7 @@ export class Player extends PlayerBase {
     this.route?.stop();
     this.#closeEngine();
     this.#timeshift.reload();
+    this.#timeshift.liveFrameAt = Infinity;
     this.#isHeld = false;
     this.#noticed.clear();
     this.#interstitials = null;
@@ -436,8 +450,9 @@ export class Player extends PlayerBase {
     if (hasPlayed && !this.#isHeld) this.#setState('reconnecting');
     const attempt = { error: cause, server: hasPlayed ? route.server : server, hasPlayed };
     const { error, delayMs } = live ? await attempts.after(attempt) : attempts.afterArchive(attempt);
-    // While the node is down, live would not play either.
-    if (!live && error && (await lives(route.server, 4 * PROBE_MS))) tries.rewinds += 1;
+    // While the node or its webhook is down, live would not play either.
+    if (!live && error && error.code !== 'access-unavailable' && (await lives(route.server, 4 * PROBE_MS)))
+      tries.rewinds += 1;
     if (signal.aborted) return;
     // A device that has slept has missed the renewal.
     if (error?.fatal && REFUSALS.includes(error.code) && tries.mayAskAgain && this.#token.hasFunction) {
@@ -462,6 +477,9 @@ export class Player extends PlayerBase {
    * @param {AbortSignal} signal
    */
   #onStatus(stream, signal) {
+    this.#status.isRewound = !this.live && !this.recorded;
+    this.#timeshift.followRecording();
+    this.#emitTime();
     this.#showSlate();
     this.#emitLanguage();
     if (!this.#status.hasAds || this.recorded || this.#interstitials) return;
@@ -529,7 +547,11 @@ export class Player extends PlayerBase {
     // Its recording ends too.
     if (this.#status.recordedFrom && this.#tally.hasStarted) this.#status.refresh();
     if (!this.#tally.hasStarted && error.code === 'not-live') this.#fail(error, 'waiting');
-    else this.#fail(new PlayerError('stream-ended'), 'ended');
+    else if (performance.now() - this.#outageAt > COMEBACK_MS) this.#fail(new PlayerError('stream-ended'), 'ended');
+    else {
+      this.error = null;
+      this.#setState('away');
+    }
   }
 
   #onRouteChange() {
@@ -623,8 +645,10 @@ export class Player extends PlayerBase {
   }
 
   #onPlaying() {
+    // After an outage the stream may have another recording, or other languages.
+    if (!this.#hasPlayed) this.#status.refresh();
     this.#hasPlayed = true;
-    if (!this.#tally.hasStarted) this.#status.refresh();
+    this.#outageAt = -Infinity;
     this.#tally.notePlaying();
     this.error = null;
     this.#setState('playing');
@@ -637,6 +661,8 @@ export class Player extends PlayerBase {
     this.#status.checkForSleep();
     if (!this.recorded && this.#status.isLocked()) throw new PlayerError('payment-required');
     const { mediaTime } = this;
+    if (this.live && this.#hasPlayed && !engine.seek)
+      this.#timeshift.liveFrameAt = (this.state !== 'paused' && mediaTime) || Infinity;
     const unseen =
       this.state === 'playing' && mediaTime !== this.#mediaTime && mediaTime ? this.time - mediaTime : null;
     const latency = this.live ? (sorted[sorted.length >> 1] ?? unseen) : null;
@@ -735,6 +761,7 @@ export class Player extends PlayerBase {
   #fail(error, state) {
     const isNew = error.code !== this.error?.code || error.fatal;
     this.error = error;
+    if (['unreachable', 'access-unavailable', 'no-token'].includes(error.code)) this.#outageAt = performance.now();
     this.#setState(state, error.message);
     if (isNew) this.#emit('error', error);
   }

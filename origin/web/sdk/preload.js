@@ -5,12 +5,16 @@ import { formatOf } from './recorded.js';
 import { messageOf } from './request.js';
 import { Route } from './route.js';
 import { Token } from './token.js';
-import { firstOf, nextEvent } from './waiting.js';
+import { firstOf, nextEvent, pause } from './waiting.js';
 
 /** @import { Servers } from './servers.js' */
 /** @import { Selection } from './types.js' */
 
 const POSTER_HEIGHT_MAX = 720;
+/** Playlists round their times to this. */
+const ROUNDING_SECONDS = 0.001;
+/** The frame may follow `seeked`, and not every browser says when. */
+const PRESENTATION_MS = 1000;
 
 /**
  * Playing does not depend on it, and reports its own errors.
@@ -34,6 +38,11 @@ export class Preload {
   #closed = new AbortController();
   /** @type {Promise<string | null> | null} */
   #image = null;
+  /**
+   * Why it could not be listed.
+   * @type {unknown}
+   */
+  failure = null;
 
   /**
    * @param {Selection} selection
@@ -42,7 +51,10 @@ export class Preload {
    */
   constructor(selection, servers, token) {
     /** With its first track listed; null if that has failed. */
-    this.archive = this.#list(selection, servers, token).catch(giveUp);
+    this.archive = this.#list(selection, servers, token).catch((error) => {
+      this.failure = error;
+      return giveUp(error);
+    });
   }
 
   /** The first frame as a `data:` address; null without video, and if it is encrypted or cannot be loaded. */
@@ -93,11 +105,17 @@ export class Preload {
       const format = formatOf(track, init);
       const buffer = new TrackBuffer(source, format);
       await buffer.configure(format, init, signal);
+      await hasMetadata;
+      // Sought before there is media, so that the only frame that the video ever has is the wanted one.
+      source.duration = segment.durationMs / 1000;
+      video.currentTime = Math.max(0, start - segment.wall) / 1000 + ROUNDING_SECONDS;
+      const isPresented = new Promise((resolve) => video.requestVideoFrameCallback?.(resolve));
       await buffer.append(media, signal, -buffer.read(media).decodedAt);
       source.endOfStream();
-      await hasMetadata;
-      video.currentTime = video.buffered.start(0) + Math.max(0, start - segment.wall) / 1000;
-      return (await outcome) === 'seeked' ? imageOf(video) : null;
+      if (video.currentTime < video.buffered.start(0)) video.currentTime = video.buffered.start(0);
+      if ((await outcome) !== 'seeked') return null;
+      await Promise.race([isPresented, pause(PRESENTATION_MS, signal)]);
+      return imageOf(video);
     } finally {
       done.abort();
       video.removeAttribute('src');

@@ -28,6 +28,8 @@ const FIRST_SECOND = 10;
 const SEAM_SECONDS = 0.25;
 /** Less than this ahead cannot be played. */
 const DRY_SECONDS = 0.15;
+/** One press of a key. */
+const STEP_MS = 10_000;
 /** Segments in a row that may be missing or damaged. */
 const SKIPPED_MAX = 10;
 /** Between requests for new segments, or to a node that has failed. */
@@ -57,6 +59,19 @@ export function formatOf({ codecs, height }, init) {
   return { codec, height };
 }
 
+/**
+ * A time in a gap plays from the gap's end. That would trap a viewer who steps back from there, who gets a time before it.
+ * @param {Segment[]} playable
+ * @param {number} time
+ * @param {number} leftAt
+ */
+function acrossGap(playable, time, leftAt) {
+  const at = playable.findIndex(({ wall, durationMs }) => wall + durationMs > time);
+  const [before, after] = [playable[at - 1], playable[at]];
+  if (!before || after.wall < time + 1000 * SEAM_SECONDS || leftAt - after.wall > STEP_MS) return time;
+  return before.wall + before.durationMs - Math.min(after.wall - time, STEP_MS);
+}
+
 /** @implements {Engine} */
 export class RecordedEngine {
   /** @readonly */
@@ -65,6 +80,7 @@ export class RecordedEngine {
   #archive;
   /** The capture time to start at. */
   #from;
+  #leftAt;
   /**
    * The video's first, if there is one.
    * @type {Lane[]}
@@ -81,11 +97,13 @@ export class RecordedEngine {
    * @param {EngineContext} context
    * @param {Archive} archive
    * @param {number} from
+   * @param {number} leftAt where the viewer has gone back from, or Infinity
    */
-  constructor(context, archive, from) {
+  constructor(context, archive, from, leftAt) {
     this.#context = context;
     this.#archive = archive;
     this.#from = from;
+    this.#leftAt = leftAt;
   }
 
   /** @param {AbortSignal} signal */
@@ -148,7 +166,7 @@ export class RecordedEngine {
     // Where it still grows, the playhead needs a segment in hand.
     const latest = playable.at(isComplete ? -1 : -2) ?? playable.at(0);
     if (!latest) throw new PlayerError('no-recording');
-    const wanted = Math.max(this.#from, archive.range?.start ?? 0);
+    const wanted = Math.max(acrossGap(playable, this.#from, this.#leftAt), archive.range?.start ?? 0);
     this.#from = Math.min(wanted, latest.wall + (isComplete ? latest.durationMs - 2000 * DRY_SECONDS : 0));
     const first = playable.find(({ wall, durationMs }) => wall + durationMs > this.#from) ?? latest;
     for (const lane of lanes) {

@@ -10,6 +10,7 @@ import { firstOf, pause } from './waiting.js';
 /** The interval doubles from the first to the second: early samples suffer from the player's start. */
 const POLL_FIRST_MS = 500;
 const POLL_MAX_MS = 60_000;
+const POLL_REWOUND_MS = 10_000;
 /** What a sample loses in accuracy per millisecond of age. */
 const CLOCK_DRIFT = 100e-6;
 /** Samples that differ by more than this and their round trips are from different clocks. */
@@ -46,6 +47,8 @@ export class StreamStatus {
    * @type {(Offer & {from: number}) | null}
    */
   offer = null;
+  /** Such a viewer learns only from the status that the stream has ended or begun again. */
+  isRewound = false;
   /** Asks the node now. */
   poll = async () => {};
   /** @type {number | null} */
@@ -150,7 +153,7 @@ export class StreamStatus {
     while (!signal.aborted) {
       this.#wake = new AbortController();
       await pause(this.#intervalMs, firstOf([signal, this.#wake.signal]));
-      this.#intervalMs = Math.min(this.#intervalMs * 2, POLL_MAX_MS);
+      this.#intervalMs = Math.min(this.#intervalMs * 2, this.isRewound ? POLL_REWOUND_MS : POLL_MAX_MS);
       if (!signal.aborted) await this.poll();
     }
   }

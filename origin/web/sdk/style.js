@@ -55,7 +55,7 @@ select { min-width: 44px; max-width: 50%; padding: 0 6px; field-sizing: content;
 option { background: #151c23; color: #fff; }
 @container (max-width: 560px) { .volume { display: none; } .bar { gap: 0; padding-inline: 2px; } .bar button { min-width: 36px; }
   select { padding: 0 2px; font-size: 12px; } }
-@container (max-width: 350px) { .pip { display: none; } }
+@container (max-width: 350px) { .pip { display: none; } .centre { padding: 8px 8px 48px; } .start, .start:hover { width: 48px; height: 48px; } }
 @media (forced-colors: active) { .time { appearance: auto; } }
 :host([controls="none"]) :is(.bar, .unmute) { display: none; }
 `;

@@ -2,6 +2,7 @@
 import { Archive, pastOf } from './archive.js';
 import { mediaSourceClass } from './buffer.js';
 import { RecordedEngine } from './recorded.js';
+import { messageOf } from './request.js';
 
 /** @import { StreamStatus } from './status.js' */
 /** @import { EngineContext, Selection, TimeRange } from './types.js' */
@@ -37,6 +38,10 @@ export class Timeshift {
   #known = null;
   /** @type {TimeRange | null} */
   #recorded = null;
+  /** The capture time of the newest live frame, if the viewer has watched live ever since. */
+  liveFrameAt = Infinity;
+  /** Where the viewer was before a move backwards. */
+  #leftAt = Infinity;
   #status;
 
   /** @param {StreamStatus} status */
@@ -54,6 +59,10 @@ export class Timeshift {
     const [{ recordedFrom }, now] = [this.#status, this.#status.time()];
     // What this player has seen being recorded stays within reach after the recording.
     if (recordedFrom) this.#recorded = { start: Math.min(recordedFrom, this.#recorded?.start ?? Infinity), end: now };
+    else if (this.#recorded) {
+      const listedEnd = this.#archive?.isComplete ? this.#archive.range?.end : null;
+      this.#recorded.end = listedEnd ?? Math.min(this.#recorded.end, this.liveFrameAt);
+    }
     const { start: since, end = now } = this.#recorded ?? {};
     if (!since || !this.windowMs || !mediaSourceClass()) return null;
     return { start: Math.min(Math.max(since, end - this.windowMs), this.position ?? Infinity), end };
@@ -72,9 +81,20 @@ export class Timeshift {
    */
   moveTo(time) {
     const { range } = this;
+    const before = this.position ?? (this.selection ? null : range?.end) ?? -Infinity;
+    this.#leftAt = time < before ? before : Infinity;
     if (!this.selection && (!this.windowMs || time > this.#status.time() - NEAR_LIVE_MS)) this.position = null;
     else this.position = range ? Math.max(range.start, Math.min(time, range.end)) : time;
     if (this.isLive) this.reload();
+    else this.liveFrameAt = Infinity;
+  }
+
+  /** Keeps a live stream's past in step with its recording, which may end and begin again. */
+  followRecording() {
+    if (this.selection) return;
+    if (this.#status.recordedFrom) this.#archive?.reopen();
+    // The next status tries again.
+    else this.#archive?.catchUp().catch((error) => console.info('the recording’s end is unknown:', messageOf(error)));
   }
 
   /** The next engine starts at the first playlist, and so gets a new pass. */
@@ -88,6 +108,6 @@ export class Timeshift {
     const now = this.#status.time();
     const from = Math.min(this.range?.start ?? now - this.windowMs, now - NEAR_LIVE_MS);
     this.#archive ??= new Archive(this.selection ?? pastOf(context.stream, from, now), context.route, context.token);
-    return new RecordedEngine(context, this.#archive, this.position ?? 0);
+    return new RecordedEngine(context, this.#archive, this.position ?? 0, this.#leftAt);
   }
 }

@@ -1,7 +1,7 @@
-// Languages and the past at relays, through a failover, and with encryption.
+// Languages and the past at relays, through a failover, with encryption, and after a stream's end.
 import assert from 'node:assert/strict';
 import { before, test } from 'node:test';
-import { moreFrames, openCustomer } from '../lib/customer.mjs';
+import { moreFrames, openCustomer, untilElement } from '../lib/customer.mjs';
 import { useFixture } from '../lib/fixture.mjs';
 import { startNode } from '../lib/node.mjs';
 import { scratchFolder } from '../lib/services.mjs';
@@ -14,9 +14,10 @@ const token = sign({ play: ['**'] });
 const fixture = useFixture('rewind-cluster', {
   env: { ...KEYS, ...RECORD, HEADWATER_DRM: '[{streams="locked",rotate="5s"}]' },
 });
+let encoder;
 before(async () => {
   await until('the origin runs', () => fixture.node, 60_000);
-  for (const stream of ['match', 'locked']) fixture.keep(publishLanguages(fixture.node, stream));
+  [encoder] = ['match', 'locked'].map((stream) => fixture.keep(publishLanguages(fixture.node, stream)));
   await untilRecorded(fixture.node, 'match', 2);
 });
 
@@ -93,4 +94,30 @@ test('an encrypted recording shows its length, and gets no licence before it pla
   assert.equal(await page.evaluate(() => performance.getEntries().some(({ name }) => name.includes('/drm/'))), false);
   await call(page, 'play');
   await playsAt(page, Date.parse(start));
+});
+
+test('the time bar ends with the stream, and grows again when that returns', async (t) => {
+  const start = Date.parse((await untilRecorded(fixture.node, 'match', 14)).start);
+  const pages = [];
+  for (const name of ['at-live', 'rewound']) pages.push(await watch(t, name, `${fixture.node.url}/match`));
+  for (const page of pages) await playsLive(page, 'webrtc');
+  const [atLive, rewound] = pages;
+  await call(rewound, 'seek', start);
+  await playsAt(rewound, start);
+  await call(rewound, 'pause');
+  await encoder.kill();
+  const { mediaTime: last } = await player(atLive, 'has ended', ({ state }) => state === 'ended');
+  const allEnd = (what, isWanted) =>
+    Promise.all(pages.map((page) => untilElement(page, 'player', what, ({ seekable }) => isWanted(seekable.end))));
+  await allEnd('ends at the last frame', (end) => Math.abs(end - last) < 2500);
+  await atLive.getByRole('slider', { name: 'Time' }).press('ArrowLeft');
+  await playsAt(atLive, last - 10_000);
+  await call(atLive, 'goLive');
+
+  fixture.keep(publishLanguages(fixture.node, 'match'));
+  const { mediaTime: again } = await playsLive(atLive, 'webrtc');
+  await allEnd('follows live again', (end) => end > again + 8000);
+  await call(rewound, 'seek', again + 1000);
+  await call(rewound, 'play');
+  assert.equal((await playsAt(rewound, again + 1000)).live, false);
 });

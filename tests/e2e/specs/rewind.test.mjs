@@ -7,8 +7,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { moreFrames, openCustomer, propertiesOf } from '../lib/customer.mjs';
 import { useFixture } from '../lib/fixture.mjs';
 import { secondsOr } from '../lib/options.mjs';
-import { checkScreen } from '../lib/screens.mjs';
-import { download, ffmpeg, scratchFolder, send } from '../lib/services.mjs';
+import { SIZES, checkScreen } from '../lib/screens.mjs';
+import { download, downloadText, ffmpeg, scratchFolder, send } from '../lib/services.mjs';
 import { call, player, playsAt, playsLive, publishLanguages, speaks, untilRecorded } from '../lib/timeshift.mjs';
 import { KEYS, sign } from '../lib/tokens.mjs';
 import { until } from '../lib/wait.mjs';
@@ -31,6 +31,9 @@ const watch = (t, name, path, attributes = 'autoplay muted', options = {}) =>
     `<headwater-player id="player" src="${fixture.node.url}${path}" token="${token}" ${attributes}></headwater-player>`,
     options,
   );
+
+const errorsOf = (page) =>
+  page.evaluate(() => window.seen.events.filter(({ type }) => type === 'error').map(({ code }) => code));
 
 async function tabTo(page, label) {
   const focused = () =>
@@ -91,7 +94,7 @@ test('a recording plays over a pause to its end, seeks, and plays again', async 
   await send(fixture.node, 'POST', '/api/v1/streams/talk/-/record/pause');
   await sleep(5000);
   await send(fixture.node, 'POST', '/api/v1/streams/talk/-/record');
-  const { playlist, start } = await recorded('talk', 12);
+  const { id, playlist, start } = await recorded('talk', 12);
   const page = await watch(t, 'recording', playlist);
   const first = Date.parse(start);
   const { seekable } = await playsAt(page, first);
@@ -113,9 +116,27 @@ test('a recording plays over a pause to its end, seeks, and plays again', async 
   await sleep(1000);
   assert.equal((await propertiesOf(page, 'player', 'state')).state, 'paused');
   await checkScreen(page, 'recording');
+  await page.setViewportSize(SIZES.desk);
   await call(page, 'play');
   await playsAt(page, first + 3000);
   await speaks(page, 'de');
+
+  await page.getByLabel('Volume').click();
+  await page.keyboard.press(' ');
+  const listed = await downloadText(`${fixture.node.url}/vod/talk/-/video.m3u8?recording=${id}&token=${token}`);
+  const resumedAt = Date.parse(/DISCONTINUITY\n[^]*?DATE-TIME:(.*)/.exec(listed)[1]);
+  const shows = (what, isWanted) =>
+    player(page, what, ({ state, mediaTime }) => state === 'paused' && isWanted(mediaTime));
+  await call(page, 'seek', resumedAt + 500);
+  await shows('is just past the gap', (time) => Math.abs(time - resumedAt - 500) < 150);
+  await call(page, 'seek', resumedAt - 1000);
+  await shows('has stepped back across it', (time) => time < resumedAt - 2000);
+
+  await page.locator('#player').evaluate((element) => {
+    element.removeAttribute('autoplay');
+    element.src += '?again';
+  });
+  assert.equal((await propertiesOf(page, 'player', 'state')).state, 'idle', 'a new src does not end a pause');
 });
 
 test('a clip plays from its first frame to its last, past a missing segment', async (t) => {
@@ -144,6 +165,9 @@ test('a clip plays from its first frame to its last, past a missing segment', as
 
   const missing = await watch(t, 'missing', '/vod/match/20200101T000000.000Z/index.m3u8');
   await missing.getByText('This recording is not available.').waitFor();
+  const idle = await watch(t, 'missing-idle', '/vod/match/20200101T000000.000Z/index.m3u8', '');
+  await idle.getByText('This recording is not available.', { exact: true }).waitFor();
+  assert.deepEqual(await errorsOf(idle), ['no-recording']);
 });
 
 /** Six seconds of `match`, from within a segment. */
@@ -167,13 +191,14 @@ test('a clip that comes into view shows its first frame, its length and its lang
 
   const folder = scratchFolder();
   fs.writeFileSync(`${folder}/poster.jpg`, await download(poster));
-  fs.writeFileSync(
-    `${folder}/clip.mp4`,
-    await download(`${fixture.node.url}${path.replace('m3u8', 'mp4')}&token=${token}`),
-  );
+  // The 15 frames around the clip's start, which lies between two of them.
+  const [before, after] = [from - 500, from + 500].map((time) => new Date(time).toISOString());
+  const around = await download(`${fixture.node.url}/vod/match/clip.mp4?from=${before}&to=${after}&token=${token}`);
+  fs.writeFileSync(`${folder}/clip.mp4`, around);
   const compared = ffmpeg(`-i ${folder}/clip.mp4 -i ${folder}/poster.jpg -an -lavfi psnr=stats_file=- -f null -`);
   const likeness = [...compared.matchAll(/psnr_y:(\S+)/g)].map(([, decibels]) => Number(decibels));
-  assert.ok(likeness.indexOf(Math.max(...likeness)) === 0, `ffmpeg finds it most like the first frame: ${likeness}`);
+  const closest = likeness.indexOf(Math.max(...likeness));
+  assert.ok(Math.abs(closest - 7.5) < 2, `ffmpeg finds it most like the frames in the middle: ${likeness}`);
   await checkScreen(page, 'preloaded');
 
   await page.getByLabel('Audio language').selectOption('Deutsch');
@@ -252,22 +277,38 @@ test('a viewer whose past cannot be loaded is told so, and plays live', async (t
   }
 });
 
+test('a viewer keeps the place while the webhook is down', async (t) => {
+  const page = await watch(t, 'unchecked', '/match');
+  const { seekable } = await player(page, 'has a past', (now) => now.state === 'playing' && now.seekable);
+  const json = { type: 'not-allowed', detail: "the operator's service (webhook) failed: status 502" };
+  const refuse = (route) => route.fulfill({ status: 403, json, headers: { 'access-control-allow-origin': '*' } });
+  await page.route('**/vod/**', refuse, { times: 4 });
+  await call(page, 'seek', seekable.start);
+  await playsAt(page, seekable.start);
+  assert.deepEqual(await errorsOf(page), ['access-unavailable']);
+});
+
 test('a viewer keeps the place through a restart of the node, and the past after the stream’s end', async (t) => {
   const page = await watch(t, 'restart', '/match');
   const { seekable } = await player(page, 'has a past', (now) => now.state === 'playing' && now.seekable);
   await call(page, 'seek', seekable.start + 2000);
   await playsAt(page, seekable.start + 2000);
+  const atLive = await watch(t, 'restart-live', '/match', 'autoplay muted protocol="http"');
+  await playsLive(atLive, 'http');
   await fixture.node.program.kill();
+  await atLive.getByText('The server cannot be reached').waitFor();
   await page.getByText('The server cannot be reached').waitFor();
   const { mediaTime } = await propertiesOf(page, 'player', 'mediaTime');
   assert.ok(mediaTime > seekable.start + 3000, 'it has played from its buffer');
   await fixture.node.restart();
-  await playsAt(page, mediaTime);
+  // Its publisher might come back.
+  await Promise.all([playsAt(page, mediaTime), atLive.getByText('The stream is interrupted').waitFor()]);
 
   await call(page, 'goLive');
   await player(page, 'has left the past', ({ live, state }) => live && state !== 'playing');
   await call(page, 'seek', seekable.start + 2000);
   await playsAt(page, seekable.start + 2000);
+  await player(atLive, 'gives up on the publisher', ({ state }) => state === 'ended');
 });
 
 test('the recordings page plays an operator’s recording with the library', async (t) => {

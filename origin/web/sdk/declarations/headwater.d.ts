@@ -554,7 +554,7 @@ export class Player extends Player_base {
 	set token(token: TokenSource);
 	/** @returns {string | null} */
 	get token(): string | null;
-	/** Gets a recording's `seekable` and `languages` without playing it. After a failure they stay unknown. */
+	/** Gets a recording's `seekable` and `languages` without playing it. One that is missing is an `error` event. */
 	preload(): Promise<void>;
 	/** The address of a live stream's newest keyframe, or of a recording's first frame; null if there is none. */
 	thumbnail(): Promise<string | null>;
