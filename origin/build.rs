@@ -20,8 +20,12 @@ const FETCHED: [(&str, &str); 2] = [
 ];
 
 /// The library's bundles and types. They are committed, so that a build needs no npm.
-const LIBRARY: [(&str, &str); 3] =
-    [("headwater.js", "dist"), ("publisher.js", "dist"), ("headwater.d.ts", "sdk/declarations")];
+const LIBRARY: [(&str, &str); 4] = [
+    ("headwater.js", "dist"),
+    ("sports.js", "dist"),
+    ("publisher.js", "dist"),
+    ("headwater.d.ts", "sdk/declarations"),
+];
 
 fn main() -> Result<(), Error> {
     let web = PathBuf::from(variable("CARGO_MANIFEST_DIR")?).join("web");

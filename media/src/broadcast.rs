@@ -10,6 +10,7 @@ use tokio::sync::watch;
 
 use crate::ad_break::AdBreak;
 use crate::bus::{Dormancy, Group, Track, TrackShared, TrackWriter};
+use crate::captions::CaptionTracks;
 use crate::codec::MediaKind;
 use crate::id::{StreamName, TrackName};
 use crate::limits::BusLimits;
@@ -60,6 +61,7 @@ struct Shared {
     renditions: ArcSwap<Vec<PlannedRendition>>,
     rendition_requests: watch::Sender<Requests>,
     ad_breaks: ArcSwap<Vec<AdBreak>>,
+    captions: ArcSwapOption<CaptionTracks>,
     dormancy: Arc<Dormancy>,
 }
 
@@ -82,6 +84,7 @@ impl Broadcast {
             renditions,
             rendition_requests,
             ad_breaks: ArcSwap::default(),
+            captions: ArcSwapOption::empty(),
             dormancy: Arc::default(),
         };
         Self { shared: Arc::new(shared) }
@@ -300,6 +303,19 @@ impl Broadcast {
     /// Replaces the ad breaks.
     pub fn set_ad_breaks(&self, breaks: Arc<Vec<AdBreak>>) {
         self.shared.ad_breaks.store(breaks);
+    }
+
+    /// The captions that the operator has declared.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn declared_captions(&self) -> Option<Arc<CaptionTracks>> {
+        self.shared.captions.load_full()
+    }
+
+    /// See [`Self::declared_captions`].
+    #[doc(hidden)]
+    pub fn declare_captions(&self, tracks: Option<CaptionTracks>) {
+        self.shared.captions.store(tracks.map(Arc::new));
     }
 
     /// Sets the state; [`BroadcastState::Ended`] is final. Only the stream directory should call

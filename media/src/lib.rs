@@ -6,8 +6,12 @@
 pub mod ad_break;
 pub mod broadcast;
 pub mod bus;
+#[doc(hidden)]
+pub mod captions;
 pub mod codec;
 mod deprecated;
+#[doc(hidden)]
+pub mod event;
 pub mod flow;
 pub mod fmp4;
 pub mod frame;

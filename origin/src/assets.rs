@@ -33,10 +33,11 @@ const POLICY: &str = "default-src 'self'; media-src 'self' blob:; worker-src 'se
                       form-action 'self'; object-src 'none'";
 
 /// The library's files, which any site may load from `/sdk/`.
-const LIBRARY: [&str; 3] = ["headwater.js", "publisher.js", "headwater.d.ts"];
+const LIBRARY: [&str; 4] = ["headwater.js", "sports.js", "publisher.js", "headwater.d.ts"];
 
 /// Pages that fail over to other nodes, and so must be allowed to connect to them.
-const FAILOVER_PAGES: [&str; 8] = [
+const FAILOVER_PAGES: [&str; 9] = [
+    "match.html",
     "play.html",
     "stage.html",
     "publish.html",
@@ -66,6 +67,7 @@ pub fn find(path: &str) -> Option<&'static Asset> {
             ("examples", page) if page.starts_with("auction/") => "auction.html",
             ("examples", page) if page.starts_with("watch/") => "watch.html",
             ("examples", page) if page.starts_with("stage/") => "stage.html",
+            ("examples", page) if page.starts_with("match/") => "match.html",
             ("sdk", file) if LIBRARY.contains(&file) => file,
             ("assets", file) if !file.ends_with(".html") => file,
             _ => return None,

@@ -11,6 +11,7 @@ use headwater_observe::Observer;
 use headwater_record::RecordService;
 use headwater_room::{Replica, RoomService};
 use headwater_sources::{Sources, Standbys};
+use headwater_sports::Sports;
 use headwater_webrtc::WebRtcService;
 
 use crate::app::App;
@@ -23,6 +24,7 @@ pub(crate) struct Capabilities {
     pub(crate) rooms: Arc<RoomService>,
     pub(crate) ads: Arc<AdService>,
     pub(crate) recordings: Arc<RecordService>,
+    pub(crate) sports: Arc<Sports>,
     pub(crate) standbys: Arc<Standbys>,
     pub(crate) observer: Arc<Observer>,
 }
@@ -44,10 +46,12 @@ impl Capabilities {
             Some(observer.clone()),
         );
         let recordings = RecordService::new(context, observer.events());
+        let sports = Sports::new(context, rules);
         let rooms = RoomService::new(
             context,
             replica,
             (app.bridge.clone(), observer.events(), recordings.clone()),
+            sports.clone(),
             crate::assets::sale_page,
         );
         let ads = AdService::new(context, rules.share());
@@ -59,11 +63,12 @@ impl Capabilities {
             DrmService::new(context, keys),
             recordings.clone(),
             ads.clone(),
+            sports.clone(),
             Sources::new(context, rules.share()),
             standbys.clone(),
             // Last, since the others have events to send as they finish.
             observer.clone(),
         ];
-        Self { all, webrtc, rooms, ads, recordings, standbys, observer }
+        Self { all, webrtc, rooms, ads, recordings, sports, standbys, observer }
     }
 }

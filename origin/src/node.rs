@@ -243,6 +243,10 @@ impl Node {
         &self.services.capabilities.rooms
     }
 
+    pub(crate) fn sports(&self) -> &headwater_sports::Sports {
+        &self.services.capabilities.sports
+    }
+
     /// The bound addresses.
     #[must_use]
     pub fn addresses(&self) -> &Addresses {

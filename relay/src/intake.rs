@@ -10,6 +10,7 @@ mod track;
 
 use std::time::{Duration, Instant};
 
+use headwater_media::event::Events;
 use headwater_media::limits::BusLimits;
 use headwater_media::{
     Broadcast, BroadcastState, Epoch, Frame, GroupHeader, GroupSeq, Labels, StreamName, TrackName,
@@ -508,6 +509,15 @@ impl Intake {
     /// # Errors
     /// The stream is no longer needed.
     pub fn frame(&mut self, ticket: &mut Ticket, frame: Frame) -> Result<(), RefuseReason> {
+        self.frame_with(ticket, (frame, Events::default()))
+    }
+
+    /// Like [`Self::frame`], with the frame's events.
+    pub(crate) fn frame_with(
+        &mut self,
+        ticket: &mut Ticket,
+        frame: (Frame, Events),
+    ) -> Result<(), RefuseReason> {
         let index = ticket.next;
         ticket.next = index.saturating_add(1);
         let taken = self.local(ticket).and_then(|local| local.frame(ticket.seq, index, frame));
@@ -580,6 +590,22 @@ impl Intake {
         seq: GroupSeq,
         first: u32,
         frames: Vec<Frame>,
+    ) -> Result<(), RefuseReason> {
+        self.fetched_with(
+            track,
+            seq,
+            first,
+            frames.into_iter().map(|frame| (frame, Events::default())),
+        )
+    }
+
+    /// Like [`Self::fetched`], with the frames' events.
+    pub(crate) fn fetched_with(
+        &mut self,
+        track: &TrackName,
+        seq: GroupSeq,
+        first: u32,
+        frames: impl Iterator<Item = (Frame, Events)>,
     ) -> Result<(), RefuseReason> {
         let local = self.local_tracks.iter_mut().find(|local| local.name == *track);
         let local = local.ok_or(RefuseReason::UnknownTrack)?;

@@ -479,9 +479,10 @@ impl Pulls {
         let pulled = self.pulled(stream).ok_or(FillError::NotTaken)?;
         let open = pulled.intake.lock().in_flight(track).filter(|(seq, _)| *seq == group);
         let (_, from) = open.ok_or(FillError::NotTaken)?;
-        let fetched = hop.fetch(stream.clone(), track.clone(), group, from).await?;
-        let (first, frames) = (fetched.first_frame, fetched.frames);
-        let filled = pulled.intake.lock().fetched(track, group, first, frames);
+        let (fetched, events) =
+            hop.request_group(stream.clone(), track.clone(), (group, from), false).await?;
+        let (first, frames) = (fetched.first_frame, fetched.frames.into_iter().zip(events));
+        let filled = pulled.intake.lock().fetched_with(track, group, first, frames);
         filled.map_err(FillError::Refused)
     }
 

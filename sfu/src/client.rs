@@ -16,6 +16,7 @@ use str0m::net::{Protocol, Receive};
 use str0m::{Candidate, Event, IceConnectionState, Input, Output, Rtc, RtcConfig};
 use tokio::net::UdpSocket;
 
+use crate::event_channel::EventChannel;
 use crate::frames::{IncomingCodec, IncomingFrame, TrackSlot};
 
 const DATAGRAM_BYTES_MAX: usize = 2_000;
@@ -26,6 +27,15 @@ const SYNC_WAIT: Duration = Duration::from_millis(1_500);
 /// A server answers ICE's checks every three seconds. ICE itself gives up only after half a minute.
 const SILENCE_MAX: Duration = Duration::from_secs(8);
 const EARLY_FRAMES_MAX: usize = 512;
+const EARLY_MESSAGES_MAX: usize = 1_024;
+
+/// What an offer has besides video and Opus.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Extra {
+    None,
+    G711,
+    Events,
+}
 
 /// Why a session has failed.
 #[derive(Debug, thiserror::Error)]
@@ -48,6 +58,8 @@ pub struct Client {
     /// When the server's last datagram came.
     heard: Instant,
     received: VecDeque<MediaData>,
+    channel: EventChannel,
+    messages: VecDeque<Vec<u8>>,
     /// What each track's RTP time is behind the capture time, in microseconds, once that is decided.
     offsets: [Option<i64>; 2],
     /// An instant and its wall-clock time.
@@ -64,7 +76,29 @@ impl Client {
         sends: bool,
         now: WallTime,
     ) -> Result<(Self, String), ClientError> {
-        Self::new(local, sends, false, now).await
+        Self::new(local, sends, Extra::None, now).await
+    }
+
+    /// Like [`Self::offer`], with the data channel for events.
+    #[doc(hidden)]
+    pub async fn offer_with_events(
+        local: IpAddr,
+        sends: bool,
+        now: WallTime,
+    ) -> Result<(Self, String), ClientError> {
+        Self::new(local, sends, Extra::Events, now).await
+    }
+
+    /// Queues a message for that channel.
+    #[doc(hidden)]
+    pub fn send_message(&mut self, message: Vec<u8>) {
+        self.channel.queue(message);
+    }
+
+    /// The next message that has arrived on it, once the frames before it have been polled.
+    #[doc(hidden)]
+    pub fn poll_message(&mut self) -> Option<Vec<u8>> {
+        self.messages.pop_front_if(|_| self.received.is_empty())
     }
 
     /// Like [`Self::offer`] to receive, for a server that insists on G.711. That audio is dropped.
@@ -75,7 +109,7 @@ impl Client {
         local: IpAddr,
         now: WallTime,
     ) -> Result<(Self, String), ClientError> {
-        Self::new(local, false, true, now).await
+        Self::new(local, false, Extra::G711, now).await
     }
 
     /// Whether audio has arrived in G.711.
@@ -87,7 +121,7 @@ impl Client {
     async fn new(
         local: IpAddr,
         sends: bool,
-        with_g711: bool,
+        extra: Extra,
         now: WallTime,
     ) -> Result<(Self, String), ClientError> {
         let (socket, started) =
@@ -98,6 +132,7 @@ impl Client {
         let config =
             RtcConfig::new().set_crypto_provider(Arc::new(str0m::crypto::from_feature_flags()));
         let config = config.clear_codecs().enable_h264(true).enable_opus(true, false);
+        let with_g711 = extra == Extra::G711;
         let config = config.enable_pcmu(with_g711, false).enable_pcma(with_g711, false);
         let mut rtc =
             config.enable_vp8(!sends).enable_vp9(!sends).enable_av1(!sends).build(started);
@@ -108,6 +143,9 @@ impl Client {
             (rtc.sdp_api(), if sends { Direction::SendOnly } else { Direction::RecvOnly });
         let kinds = [str0m::media::MediaKind::Video, str0m::media::MediaKind::Audio];
         let mids = kinds.map(|kind| changes.add_media(kind, direction, None, None, None));
+        if extra == Extra::Events {
+            changes.add_channel(headwater_media::event::CHANNEL_LABEL.into());
+        }
         let (offer, pending) = changes.apply().ok_or_else(|| failed("cannot create an offer"))?;
         let client = Self {
             rtc,
@@ -119,6 +157,8 @@ impl Client {
             wake_at: started,
             heard: started,
             received: VecDeque::new(),
+            channel: EventChannel::default(),
+            messages: VecDeque::new(),
             offsets: [None; 2],
             origin: (started, now),
         };
@@ -167,6 +207,7 @@ impl Client {
     }
 
     fn drain(&mut self) -> Result<(), ClientError> {
+        self.channel.flush(&mut self.rtc);
         loop {
             match self.rtc.poll_output().map_err(failed)? {
                 Output::Timeout(at) => {
@@ -192,7 +233,13 @@ impl Client {
                 ) => {
                     return Err(failed("the WebRTC connection is lost"));
                 }
-                Output::Event(_) => {}
+                Output::Event(event) => {
+                    let message = self
+                        .channel
+                        .handle(&event)
+                        .filter(|_| self.messages.len() < EARLY_MESSAGES_MAX);
+                    self.messages.extend(message.map(<[u8]>::to_vec));
+                }
             }
         }
     }

@@ -12,6 +12,7 @@ use str0m::rtp::Extension;
 use crate::config::SfuConfig;
 use crate::egress::stream::{Identity, PayloadTypes, Stream};
 use crate::egress::{ExtensionIds, RtxBuffer};
+use crate::event_feed::EventPosition;
 use crate::keyframe_replay::KeyframeReplay;
 use crate::loss::LossEstimator;
 use crate::rtp_clock::RtpClock;
@@ -43,6 +44,7 @@ pub(crate) struct DownTrack {
     /// Restart from the newest keyframe.
     pub(crate) restart: bool,
     pub(crate) ended: bool,
+    pub(crate) events: EventPosition,
 }
 
 impl DownTrack {
@@ -70,12 +72,14 @@ impl DownTrack {
             stream: None,
             config: None,
             ended: false,
+            events: EventPosition::default(),
         }
     }
 
     /// Switches to another track, starting at a keyframe.
     pub(crate) fn switch_track(&mut self, track: Track) {
         self.clock.change_track();
+        self.events.is_current = false;
         if let Some(stream) = &mut self.stream {
             stream.forget_sent();
         }

@@ -31,6 +31,7 @@ const AUDIO_PACKET: Duration = Duration::from_millis(20);
 /// The crypto provider and DTLS certificate that all peers share.
 pub(crate) struct Engine {
     pub(crate) crypto: Arc<CryptoProvider>,
+    publisher_crypto: Arc<CryptoProvider>,
     certificate: DtlsCert,
 }
 
@@ -45,7 +46,7 @@ impl Engine {
             .dtls_provider
             .generate_certificate()
             .ok_or_else(|| SfuError::Start(String::from("cannot generate a DTLS certificate")))?;
-        Ok(Self { crypto, certificate })
+        Ok(Self { crypto, publisher_crypto: Arc::new(keys::publisher_provider()), certificate })
     }
 
     /// A str0m instance for a publisher; it outputs whole frames.
@@ -55,7 +56,7 @@ impl Engine {
     pub(crate) fn publisher(&self, offer: &Offer, now: Instant) -> Rtc {
         let wait =
             if offer.has_audio_nack() { AUDIO_RESEND_PACKETS } else { AUDIO_REORDER_PACKETS };
-        let mut config = self.base(offer);
+        let mut config = self.base(offer).set_crypto_provider(Arc::clone(&self.publisher_crypto));
         // High profile with packetization mode 0, which str0m's defaults lack.
         config.codec_config().add_h264(37.into(), Some(38.into()), false, 0x64_00_1f);
         config

@@ -104,6 +104,16 @@ pub trait PublisherSink: Send {
     /// coalesced to one per `keyframe_spacing`.
     fn wants_keyframe(&mut self, now: Instant) -> bool;
 
+    /// Receives a message of the data channel labelled `events`, and may answer it.
+    #[doc(hidden)]
+    fn event(&mut self, _message: &[u8]) -> Option<Vec<u8>> {
+        None
+    }
+
+    /// The frame with this [`IncomingFrame::capture`] has that `abs-capture-time`.
+    #[doc(hidden)]
+    fn encoder_clock(&mut self, _capture: WallTime, _by_encoder: WallTime) {}
+
     /// ICE and DTLS are connected.
     fn connected(&mut self) {}
 

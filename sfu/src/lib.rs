@@ -21,6 +21,8 @@ mod down_track;
 mod egress;
 mod engine;
 mod error;
+mod event_channel;
+mod event_feed;
 mod fanout;
 mod frames;
 #[doc(hidden)]

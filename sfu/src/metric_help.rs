@@ -2,6 +2,10 @@
 
 /// Each metric's name and description.
 pub const METRICS: &[(&str, &str)] = &[
+    (
+        "headwater_webrtc_events_dropped_total",
+        "Messages for a data channel that were dropped, since the peer did not take them.",
+    ),
     ("headwater_webrtc_bad_frames_total", "WHIP frames that could not be reassembled."),
     ("headwater_webrtc_drops_total", "Frames and packets dropped by WebRTC sessions, by reason."),
     ("headwater_webrtc_nacks_total", "Retransmission requests (RTCP NACK), by kind of session."),

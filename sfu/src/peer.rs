@@ -383,10 +383,18 @@ impl Peer {
     }
 
     fn pump_with(&mut self, view: Option<FrameView<'_>>, now: Now, out: &mut Out<'_>) {
-        let Some(path) = self.media_path(out) else { return };
-        let Role::Viewer(viewer) = &mut self.role else { return };
-        if let Err(reason) = viewer.pump(&self.rtc, path, out.send_queue, view, now) {
-            self.close(reason, now, out);
+        if let Some(path) = self.media_path(out)
+            && let Role::Viewer(viewer) = &mut self.role
+            && let Err(reason) = viewer.pump(&self.rtc, path, out.send_queue, view, now)
+        {
+            return self.close(reason, now, out);
+        }
+        let channel = match &mut self.role {
+            Role::Viewer(viewer) => &mut viewer.events.channel,
+            Role::Publisher(publisher) => &mut publisher.channel,
+        };
+        if channel.flush(&mut self.rtc) {
+            self.input(Input::Timeout(now.instant), now, out);
         }
     }
 
@@ -474,6 +482,9 @@ impl Peer {
                 match &mut self.role {
                     Role::Viewer(viewer) => {
                         viewer.connected(&mut self.rtc, &self.crypto, keys.as_ref(), now)?;
+                        if self.offer.lines.iter().any(|line| !line.is_media() && !line.rejected) {
+                            viewer.expect_channel(now);
+                        }
                         self.path = self
                             .path
                             .filter(|(tcp, _)| *tcp || self.consent.is_handshake_verified());
@@ -513,6 +524,8 @@ impl Peer {
                 publisher.event(&mut self.rtc, event, &self.counters, now)
             }
             Role::Viewer(viewer) => {
+                // A viewer has nothing to say on it.
+                viewer.events.channel.handle(&event);
                 if let Event::RawPacket(packet) = &event
                     && let RawPacket::RtcpRx(feedback) = &**packet
                 {

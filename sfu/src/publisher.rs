@@ -12,6 +12,7 @@ use str0m::{Event, Rtc};
 
 use crate::config::SfuConfig;
 use crate::error::CloseReason;
+use crate::event_channel::EventChannel;
 use crate::frames::{IncomingCodec, IncomingFrame, PublisherSink, TrackSlot};
 use crate::keyframes::KeyframeScheduler;
 use crate::now::Now;
@@ -62,6 +63,7 @@ pub(crate) struct Publisher {
     next_keyframe_poll: Option<Instant>,
     bitrate_max: u64,
     next_remb: Option<Instant>,
+    pub(crate) channel: EventChannel,
 }
 
 impl Publisher {
@@ -81,6 +83,7 @@ impl Publisher {
             next_keyframe_poll: None,
             bitrate_max: config.publisher_bitrate_max,
             next_remb: None,
+            channel: EventChannel::default(),
         }
     }
 
@@ -91,6 +94,11 @@ impl Publisher {
         counters: &SessionCounters,
         now: Now,
     ) -> Result<(), CloseReason> {
+        if let Some(answer) =
+            self.channel.handle(&event).and_then(|message| self.sink.event(message))
+        {
+            self.channel.queue(answer);
+        }
         match event {
             Event::Connected if !self.connected => {
                 self.connected = true;
@@ -141,9 +149,12 @@ impl Publisher {
         let report = data
             .last_sender_info
             .and_then(|info| clock_mapping(info.ntp_time, media_time(info.rtp_time)));
-        let mapping =
-            absolute.and_then(|a| clock_mapping(a.capture_time, time)).or(report).or(track.report);
+        let absolute = absolute.and_then(|absolute| clock_mapping(absolute.capture_time, time));
+        let mapping = absolute.or(report).or(track.report);
         let (capture, synced) = self.timeline.capture(&mut track.timeline, time, arrival, mapping);
+        if let Some(absolute) = absolute.filter(|_| video) {
+            self.sink.encoder_clock(capture, absolute.ntp);
+        }
         counters.frames.fetch_add(1, Ordering::Relaxed);
         if keyframe && video {
             counters.keyframes.fetch_add(1, Ordering::Relaxed);

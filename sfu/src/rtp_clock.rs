@@ -138,6 +138,22 @@ impl RtpClock {
         self.after_last(out)
     }
 
+    /// By how many microseconds a frame's timestamp would be ahead of its capture time `wall`.
+    pub(crate) fn ahead_of(
+        &self,
+        pts: MediaTime,
+        wall: WallTime,
+        discontinuity: DiscontinuitySeq,
+    ) -> i64 {
+        let Some(base) = self.base.filter(|base| base.discontinuity == discontinuity) else {
+            return 0;
+        };
+        let stamped = MediaTime::new(base.out, self.rate).plus(pts.since(base.pts)).micros();
+        let ahead = stamped.saturating_sub(wall.micros());
+        // A timestamp that is far behind is rebased at once.
+        if ahead < -DRIFT_MAX_MICROS { 0 } else { ahead }
+    }
+
     /// Moves the base towards the capture time, which follows a drifting encoder in steps.
     fn slew(&mut self, pts: MediaTime, by_wall: i64) {
         let Some(base) = &mut self.base else { return };

@@ -25,6 +25,7 @@ use crate::egress::playout_delay::PlayoutDelay;
 use crate::egress::stream::{Egress, FrameOut, Sent, Stream};
 use crate::egress::{Path, SendQueue, SrtpSender, rtcp};
 use crate::error::CloseReason;
+use crate::event_feed::{self, EventFeed};
 use crate::metrics;
 use crate::now::Now;
 use crate::pacer::Pacer;
@@ -41,6 +42,9 @@ const REPORTED_PACKETS_MAX: usize = 2_048;
 
 /// Maximum pending retransmissions. The viewer will repeat NACKs that are dropped.
 const RESENDS_MAX: usize = 512;
+
+/// How long the first frame waits for the data channel, which takes three round trips to open.
+const CHANNEL_WAIT: Duration = Duration::from_millis(700);
 
 /// A borrowed frame with its packets.
 #[derive(Clone, Copy)]
@@ -102,6 +106,9 @@ pub(crate) struct Viewer {
     needs_backlog: bool,
     /// The session must be closed so that the viewer renegotiates.
     must_renegotiate: bool,
+    pub(crate) events: EventFeed,
+    /// See [`Self::expect_channel`].
+    awaits_channel_until: Option<Instant>,
     counters: Arc<SessionCounters>,
 }
 
@@ -131,6 +138,8 @@ impl Viewer {
             srtp: None,
             needs_backlog: false,
             must_renegotiate: false,
+            events: EventFeed::default(),
+            awaits_channel_until: None,
             counters,
         }
     }
@@ -165,6 +174,13 @@ impl Viewer {
             self.down_tracks.iter().any(can_probe).then(|| Box::new(Estimator::new(now.instant)));
         self.needs_backlog = true;
         Ok(())
+    }
+
+    /// Holds the first frame until the data channel is open, if the stream has state to show with it.
+    pub(crate) fn expect_channel(&mut self, now: Now) {
+        let has_state =
+            self.down_tracks.iter().any(|down_track| event_feed::has_state(&down_track.track));
+        self.awaits_channel_until = has_state.then(|| now.instant + CHANNEL_WAIT);
     }
 
     /// Handles RTCP from the viewer.
@@ -286,6 +302,7 @@ impl Viewer {
     /// Whether the viewer needs its backlog. Clears the flag. A standby keeps it, and so is sent nothing.
     pub(crate) fn take_needs_backlog(&mut self) -> bool {
         self.needs_backlog
+            && self.awaits_channel_until.is_none()
             && !self.counters.is_standby.load(Ordering::Relaxed)
             && std::mem::take(&mut self.needs_backlog)
     }
@@ -321,6 +338,9 @@ impl Viewer {
         mut backlog: Vec<(FrameRef, Arc<LocalPackets>)>,
     ) {
         let Some(down_track) = self.down_tracks.get_mut(track_index) else { return };
+        if let Some((newest, _)) = backlog.last() {
+            self.events.pass(down_track, newest);
+        }
         if down_track.keyframes_only {
             backlog.truncate(1);
         }
@@ -358,8 +378,10 @@ impl Viewer {
         let is_congested = self.is_congested(view.frame);
         let Some(down_track) = self.down_tracks.get_mut(view.track_index) else { return false };
         if self.srtp.is_none() || self.needs_backlog {
+            down_track.events.is_current = false;
             return false;
         }
+        self.events.pass(down_track, view.frame);
         if view.frame.frame().is_some_and(|frame| frame.keyframe) {
             down_track.replay.keyframe_sent();
         }
@@ -430,6 +452,8 @@ impl Viewer {
         view: Option<FrameView<'_>>,
         now: Now,
     ) -> Result<(), CloseReason> {
+        self.awaits_channel_until
+            .take_if(|until| self.events.channel.is_open() || *until <= now.instant);
         let view = view.filter(|view| self.admits(view));
         let Some(mut srtp) = self.srtp.take() else { return Ok(()) };
         let mut estimator = self.estimator.take();
@@ -649,7 +673,7 @@ impl Viewer {
         let report = streams.filter_map(|stream| stream.report_at()).min();
         let pacer = (!self.queue.is_empty()).then(|| self.pacer.ready());
         let probe = self.estimator.as_ref().and_then(|it| it.deadline(self.pacer.refilled_at()));
-        report.into_iter().chain(pacer).chain(probe).min()
+        report.into_iter().chain(pacer).chain(probe).chain(self.awaits_channel_until).min()
     }
 }
 

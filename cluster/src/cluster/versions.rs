@@ -63,6 +63,17 @@ impl Cluster {
         is_required()
     }
 
+    /// The command versions that this node has heard from the present processes of other nodes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn heard_versions(&self) -> Vec<(NodeId, u16)> {
+        self.inner
+            .command_versions()
+            .into_iter()
+            .map(|(node, version, _)| (node, version))
+            .collect()
+    }
+
     /// On an origin: the origins that run an older version, or that it has not heard from.
     #[doc(hidden)]
     #[must_use]

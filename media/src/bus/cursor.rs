@@ -7,6 +7,7 @@ use tokio::sync::watch;
 
 use super::group::{FrameSlot, Group};
 use super::track::TrackShared;
+use crate::event::Events;
 use crate::frame::Frame;
 use crate::id::GroupSeq;
 
@@ -43,6 +44,13 @@ impl FrameRef {
     #[must_use]
     pub fn frame(&self) -> Option<&Frame> {
         self.group.frame(self.index)
+    }
+
+    /// The frame's events.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn events(&self) -> Events {
+        self.slot().map(FrameSlot::events).cloned().unwrap_or_default()
     }
 }
 

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use bytes::Bytes;
 
+use crate::event::{Event, Events};
 use crate::frame::Frame;
 use crate::id::{DiscontinuitySeq, Epoch, GroupSeq};
 use crate::time::{MediaTime, WallTime};
@@ -44,6 +45,7 @@ pub struct GroupHeader {
 #[derive(Debug)]
 pub struct FrameSlot {
     frame: Frame,
+    events: Events,
     arrived: Option<WallTime>,
     derived: Mutex<Option<Arc<dyn Any + Send + Sync>>>,
 }
@@ -53,6 +55,13 @@ impl FrameSlot {
     #[must_use]
     pub fn frame(&self) -> &Frame {
         &self.frame
+    }
+
+    /// The events that travel with the frame.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn events(&self) -> &Events {
+        &self.events
     }
 
     /// When the complete frame arrived at this node, on the local clock, if the writer recorded it.
@@ -86,6 +95,7 @@ pub struct Group {
     ended: AtomicU32,
     incomplete: AtomicBool,
     is_hollow: bool,
+    has_events: AtomicBool,
     bytes: AtomicU64,
 }
 
@@ -105,6 +115,7 @@ impl Group {
             ended: AtomicU32::new(0),
             incomplete: AtomicBool::new(false),
             is_hollow,
+            has_events: AtomicBool::new(false),
             bytes: AtomicU64::new(0),
         }
     }
@@ -176,6 +187,29 @@ impl Group {
         self.slot(index).map(FrameSlot::frame)
     }
 
+    /// Whether any frame so far has events.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_events(&self) -> bool {
+        self.has_events.load(Ordering::Relaxed)
+    }
+
+    /// The events of all its frames so far.
+    #[doc(hidden)]
+    pub fn events(&self) -> impl Iterator<Item = &Event> {
+        let frames = if self.has_events() { self.len() } else { 0 };
+        (0..frames).filter_map(|index| self.slot(index)).flat_map(|slot| slot.events.iter())
+    }
+
+    /// The capture time that players give to zero on the broadcast's timeline. `next` stands in for the
+    /// first frame while there is none.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn date_of_zero(&self, next: &Frame) -> WallTime {
+        let first = self.header.config.shown_from(self.frame(0).unwrap_or(next));
+        self.header.wall.plus_micros(first.micros().saturating_neg())
+    }
+
     /// End of the last frame so far on the decoding timeline; the group's start while empty.
     #[must_use]
     pub fn end(&self) -> MediaTime {
@@ -188,18 +222,22 @@ impl Group {
     }
 
     /// Appends a frame. Only the track's writer calls this, and never after [`Self::close`].
-    pub(super) fn push(&self, mut frame: Frame, arrived: Option<WallTime>) -> bool {
+    pub(super) fn push(&self, mut frame: Frame, events: Events, arrived: Option<WallTime>) -> bool {
         let index = self.len.load(Ordering::Relaxed);
         let (bucket, offset) = bucket_and_offset(index);
         let Some(cell) = self.buckets.get(bucket) else { return false };
         let slots = cell.get_or_init(|| {
             (0..(FIRST_BUCKET as usize) << bucket).map(|_| OnceLock::new()).collect()
         });
-        let size = frame.payload.len() as u64;
+        let mut size = frame.payload.len() as u64;
+        if !events.is_empty() {
+            size += events.cost() as u64;
+            self.has_events.store(true, Ordering::Relaxed);
+        }
         if self.is_hollow && index > 0 {
             frame.payload = Bytes::new();
         }
-        let slot = FrameSlot { frame, arrived, derived: Mutex::new(None) };
+        let slot = FrameSlot { frame, events, arrived, derived: Mutex::new(None) };
         if slots.get(offset).is_none_or(|cell| cell.set(slot).is_err()) {
             return false;
         }

@@ -7,6 +7,7 @@ use thiserror::Error;
 use super::group::{Group, GroupHeader};
 use super::track::{Track, TrackShared};
 use crate::codec::Codec;
+use crate::event::Events;
 use crate::frame::Frame;
 use crate::id::GroupSeq;
 use crate::time::{MediaDuration, WallTime};
@@ -149,6 +150,17 @@ impl TrackWriter {
         frame: Frame,
         arrived: Option<WallTime>,
     ) -> Result<(), WriteError> {
+        self.append_with(frame, Events::default(), arrived)
+    }
+
+    /// Like [`Self::append_arrived`], with the frame's events.
+    #[doc(hidden)]
+    pub fn append_with(
+        &mut self,
+        frame: Frame,
+        events: Events,
+        arrived: Option<WallTime>,
+    ) -> Result<(), WriteError> {
         let limits = &self.shared.limits;
         let size = frame.payload.len();
         if size > limits.frame_bytes {
@@ -161,7 +173,7 @@ impl TrackWriter {
         }
         let mut parts = self.parts;
         let ends = parts.add(&group.header().config.parts, &frame);
-        if !group.push(frame, arrived) {
+        if !group.push(frame, events, arrived) {
             return Err(WriteError::GroupFull(group.len()));
         }
         let is_first_keyframe = group.len() == 1 && group.header().independent;

@@ -16,9 +16,13 @@ pub mod mpeg_audio;
 pub mod nal;
 pub mod opus;
 mod range;
+#[doc(hidden)]
+pub mod sei;
 pub mod silence;
 #[cfg(test)]
 pub(crate) mod testing;
+#[doc(hidden)]
+pub mod time_code;
 pub mod vp8;
 pub mod vp9;
 

@@ -9,6 +9,8 @@
 mod boxes;
 pub mod cenc;
 mod demux;
+#[doc(hidden)]
+pub mod emsg;
 mod entry;
 mod fragment;
 mod init;

@@ -3,6 +3,7 @@
 use bytes::{Buf as _, Bytes};
 
 use super::boxes::{children, find};
+use super::emsg::is_event_box;
 use super::fragment::{
     FLAGS_SYNC, Run, Sample, TFHD_DEFAULT_DURATION, TFHD_DEFAULT_FLAGS, TFHD_DEFAULT_SIZE,
     TRUN_COMPOSITION, TRUN_DATA_OFFSET, TRUN_DURATION, TRUN_FIRST_FLAGS, TRUN_FLAGS, TRUN_SIZE,
@@ -12,6 +13,7 @@ use super::sample_table::{self, SampleTable};
 /// The samples of a segment, at least one. Times are in ticks of its track.
 pub struct Samples {
     sequence_number: u32,
+    event_boxes: Vec<u8>,
     /// With one payload for each sample.
     pub(super) run: Run,
 }
@@ -22,11 +24,16 @@ impl Samples {
     pub fn parse(segment: &Bytes) -> Option<Self> {
         let run = Run { start: 0, samples: Vec::new(), payloads: Vec::new(), payload_bytes: 0 };
         let (mut read, mut boxes, mut size) =
-            (Self { sequence_number: 0, run }, children(segment), 0);
-        while let Some((b"moof", moof)) = boxes.next() {
-            let (b"mdat", mdat) = boxes.next()? else { return None };
-            read.add(moof, segment.slice_ref(mdat))?;
-            size += 16 + moof.len() + mdat.len();
+            (Self { sequence_number: 0, event_boxes: Vec::new(), run }, children(segment), 0);
+        while let Some((kind, body)) = boxes.next() {
+            if is_event_box(kind) {
+                read.event_boxes.extend_from_slice(segment.get(size..size + 8 + body.len())?);
+            } else {
+                let (b"moof", (b"mdat", mdat)) = (kind, boxes.next()?) else { return None };
+                read.add(body, segment.slice_ref(mdat))?;
+                size += 8 + mdat.len();
+            }
+            size += 8 + body.len();
         }
         (size == segment.len() && !read.run.samples.is_empty()).then_some(read)
     }
@@ -109,7 +116,7 @@ impl Samples {
         let payload_bytes = size.checked_mul(count.try_into().ok()?)?;
         let samples = vec![Sample { duration, size, flags: FLAGS_SYNC, composition: 0 }; count];
         let run = Run { start, samples, payloads: vec![payload; count], payload_bytes };
-        (count > 0).then_some(Self { sequence_number: 0, run })
+        (count > 0).then_some(Self { sequence_number: 0, event_boxes: Vec::new(), run })
     }
 
     /// Like [`Self::repeat`], with the first sample. `None` unless that is a keyframe.
@@ -136,9 +143,10 @@ impl Samples {
         &self.run.payloads
     }
 
-    /// The samples as one fragment.
+    /// The samples as one fragment, after the segment's events.
     #[must_use]
     pub fn into_fragment(self) -> Option<Bytes> {
-        self.run.into_fragment(self.sequence_number, (&[], &[])).ok().map(|it| it.to_bytes())
+        let fragment = self.run.into_fragment(self.sequence_number, (&[], &[])).ok()?;
+        Some([&self.event_boxes[..], &fragment.to_bytes()].concat().into())
     }
 }

@@ -10,6 +10,7 @@ use super::av1;
 use super::continuity::{Continuity, Order};
 use super::cues::CuePids;
 use super::event::{DemuxOptions, Event, LostReason, Pes};
+use super::metadata::MetadataPids;
 use super::packet::Packet;
 use super::pes::{Assembler, Chunk, RawPes};
 use super::psi::{self, Elementary, PROGRAMS_MAX, Pat, Pmt, Program, SectionBuffer};
@@ -44,6 +45,7 @@ pub struct Demuxer {
     /// The PID of private data that did.
     av1_pid: Option<u16>,
     cues: CuePids,
+    metadata: MetadataPids,
     /// Programs of the current PAT whose PMT has been seen.
     seen_pmts: Vec<u16>,
     reported: Vec<(u16, u8)>,
@@ -95,6 +97,7 @@ impl Demuxer {
             unidentified: None,
             av1_pid: None,
             cues: CuePids::default(),
+            metadata: MetadataPids::default(),
             seen_pmts: Vec::new(),
             reported: Vec::new(),
             reference: None,
@@ -212,6 +215,10 @@ impl Demuxer {
         }
         self.identify(&packet);
         let Some(index) = self.pids.iter().position(|state| state.pid == packet.pid) else {
+            self.metadata.push(&packet, |pts, content| {
+                let pts = pts.map(|pts| widen(pts, TIME_BITS, self.reference));
+                self.events.push_back(Event::Metadata(pts, content));
+            });
             return self.cues.push(&packet, |event| self.events.push_back(event));
         };
         let pid = Some(packet.pid);
@@ -391,6 +398,7 @@ impl Demuxer {
         self.set_streams(&pmt.streams);
         if self.all_formats {
             self.cues = CuePids::of(&pmt.streams);
+            self.metadata = MetadataPids::of(&pmt.streams);
         }
         let may_be_av1 =
             self.all_formats && self.av1_pid.is_none() && pmt.streams.iter().any(is_private);

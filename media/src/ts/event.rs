@@ -61,6 +61,10 @@ pub enum Event {
     /// A section of SCTE-35, or why it is unusable. Only from
     /// [`Demuxer::with_all_formats`](super::Demuxer::with_all_formats).
     Cues(Result<Vec<Cue>, CueError>),
+    /// An ID3 tag or KLV, with its time as in [`Pes::pts`]. Only from
+    /// [`Demuxer::with_all_formats`](super::Demuxer::with_all_formats).
+    #[doc(hidden)]
+    Metadata(Option<i64>, crate::event::Content),
     /// An elementary stream that is neither video nor audio, such as SCTE-35; reported once. Only
     /// from [`Demuxer::with_all_formats`](super::Demuxer::with_all_formats).
     Data {

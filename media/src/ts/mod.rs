@@ -9,6 +9,7 @@ mod continuity;
 mod cues;
 mod demux;
 mod event;
+mod metadata;
 mod mux;
 mod opus;
 mod packet;
@@ -22,6 +23,8 @@ pub use event::{DemuxOptions, Event, LostReason, Pes};
 pub use mux::{MuxError, Muxer, TIME_OFFSET_TICKS};
 pub use opus::{OpusUnitError, OpusUnits};
 pub use psi::SCTE_35;
+#[doc(hidden)]
+pub use psi::may_be_metadata;
 
 /// Size of a transport packet.
 pub const PACKET_BYTES: usize = 188;

@@ -3,9 +3,12 @@
 //! One program, one PES per frame, and tables before every video keyframe and at least every 100
 //! ms. Timestamps are the frames' own plus [`TIME_OFFSET_TICKS`], wrapped to 33 bits.
 
+mod events;
+
 use bytes::{BufMut, BytesMut};
 use thiserror::Error;
 
+use self::events::EventStreams;
 use super::opus::put_control_header;
 use super::psi::CRC;
 use super::{PACKET_BYTES, PID_PAT, SYNC_BYTE, StreamCodec};
@@ -154,6 +157,7 @@ pub struct Muxer {
     clock_end: Option<i64>,
     /// Reused buffer for the current PES.
     pes: BytesMut,
+    events: EventStreams,
 }
 
 impl Muxer {
@@ -191,6 +195,7 @@ impl Muxer {
             tables_at: None,
             clock_end: None,
             pes: BytesMut::new(),
+            events: EventStreams::default(),
         })
     }
 
@@ -208,6 +213,7 @@ impl Muxer {
         }
         next.version = (self.version + 1) & 0x1f;
         (next.pat_continuity, next.pmt_continuity) = (self.pat_continuity, self.pmt_continuity);
+        next.events = std::mem::take(&mut self.events);
         *self = next;
         Ok(())
     }
@@ -265,7 +271,7 @@ impl Muxer {
                 Clock { ticks: clock, discontinuity }
             });
             if let Some(track) = self.tracks.get_mut(track) {
-                packets(out, track, &pes, pcr, random_access);
+                packets(out, (track.pid, &mut track.continuity), &pes, pcr, random_access);
             }
         }
         self.pes = pes;
@@ -280,7 +286,7 @@ impl Muxer {
         body.clear();
         let clock_pid = self.tracks.get(self.clock).map_or(0x1fff, |track| track.pid);
         body.put_u16(0xe000 | clock_pid);
-        body.put_u16(0xf000);
+        self.events.describe_program(&mut body);
         for track in &self.tracks {
             body.put_u8(track.kind.stream_type());
             body.put_u16(0xe000 | track.pid);
@@ -297,6 +303,7 @@ impl Muxer {
                 StreamCodec::H264 | StreamCodec::AacAdts => body.put_u16(0xf000),
             }
         }
+        self.events.describe_streams(&mut body);
         section(out, (PID_PMT, &mut self.pmt_continuity), 2, (PROGRAM, self.version), &body);
     }
 }
@@ -339,7 +346,7 @@ fn header(out: &mut BytesMut, pid: u16, starts: bool, control: u8, continuity: &
 /// Splits a PES into packets, padding the last one with adaptation field stuffing.
 fn packets(
     out: &mut BytesMut,
-    track: &mut Track,
+    (pid, continuity): (u16, &mut u8),
     pes: &[u8],
     pcr: Option<Clock>,
     random_access: bool,
@@ -358,7 +365,7 @@ fn packets(
         let taken = rest.len().min(PAYLOAD_BYTES - field);
         let field = PAYLOAD_BYTES - taken;
         let control = if field > 0 { 0x30 } else { 0x10 };
-        header(out, track.pid, first, control, &mut track.continuity);
+        header(out, pid, first, control, continuity);
         if let Some(length) = field.checked_sub(1) {
             out.put_u8(length as u8);
             if length > 0 {

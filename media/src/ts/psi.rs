@@ -211,7 +211,7 @@ fn format(stream_type: u8, descriptors: Descriptors<'_>) -> Result<StreamFormat,
         0x33 => "H.266",
         0x83 => "LPCM or TrueHD",
         0x82 | 0x85 | 0x8a => "DTS",
-        0x05 | 0x15 => "private sections or metadata",
+        0x05 | 0x15 => METADATA,
         0x86 => SCTE_35,
         0x80 | 0x88..=0xff => PRIVATE_DATA,
         _ => "unknown data",
@@ -221,19 +221,20 @@ fn format(stream_type: u8, descriptors: Descriptors<'_>) -> Result<StreamFormat,
 /// The name of a stream whose format the PMT does not tell.
 pub(super) const PRIVATE_DATA: &str = "private data";
 
+const METADATA: &str = "private sections or metadata";
+
+/// Whether the stream called `name` is searched for ID3 and KLV.
+pub fn may_be_metadata(name: &str) -> bool {
+    [METADATA, PRIVATE_DATA].contains(&name)
+}
+
 /// The name of a stream of splice information.
 pub const SCTE_35: &str = "SCTE-35";
 
 /// Whether the unsupported stream called `name` is neither video nor audio.
 pub(super) fn is_data(name: &str) -> bool {
-    const DATA: [&str; 6] = [
-        "private sections or metadata",
-        SCTE_35,
-        PRIVATE_DATA,
-        "unknown data",
-        "teletext",
-        "DVB subtitles",
-    ];
+    const DATA: [&str; 6] =
+        [METADATA, SCTE_35, PRIVATE_DATA, "unknown data", "teletext", "DVB subtitles"];
     DATA.contains(&name)
 }
 

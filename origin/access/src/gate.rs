@@ -384,7 +384,18 @@ impl Access {
         request: &AccessRequest,
         grant: &Grant,
     ) -> Result<Option<String>, Refusal> {
-        self.issue_pass_for("", request, grant).await
+        self.issue_pass_for(("", false), request, grant).await
+    }
+
+    /// Like [`Self::issue_pass`], for a replay or another angle. It is part of the session that the client's
+    /// address has, if there is one.
+    #[doc(hidden)]
+    pub async fn issue_pass_beside(
+        &self,
+        request: &AccessRequest,
+        grant: &Grant,
+    ) -> Result<Option<String>, Refusal> {
+        self.issue_pass_for(("", true), request, grant).await
     }
 
     /// Like [`Self::issue_pass`], for the stream's recordings.
@@ -397,7 +408,7 @@ impl Access {
         grant: &Grant,
     ) -> Result<Option<String>, Refusal> {
         Self::check_recordings(grant)?;
-        self.issue_pass_for(RECORDINGS, request, grant).await
+        self.issue_pass_for((RECORDINGS, false), request, grant).await
     }
 
     /// Checks that a grant to play a stream covers its recordings.
@@ -421,9 +432,9 @@ impl Access {
         Some(self.pass_key.load().as_ref()?.write(&format!("{stream}{RECORDINGS}"), &pass))
     }
 
-    async fn issue_pass_for(
+    pub(crate) async fn issue_pass_for(
         &self,
-        scope: &str,
+        (scope, is_beside): (&str, bool),
         request: &AccessRequest,
         grant: &Grant,
     ) -> Result<Option<String>, Refusal> {
@@ -433,8 +444,13 @@ impl Access {
         let is_short = grant.expires.is_some_and(|at| at <= now + settings.short_lived.as_secs());
         let mut pass = Pass::shared(now);
         if settings.strict || is_short || grant.preview || grant.limits_sessions() {
-            let lease = Tickets::new_lease(grant, request.address, true)?;
-            if grant.limits_sessions() {
+            let mut lease = Tickets::new_lease(grant, request.address, true)?;
+            if grant.limits_sessions()
+                && is_beside
+                && let Some(session) = self.tickets.find_session(lease).await?
+            {
+                lease.session = session;
+            } else if grant.limits_sessions() {
                 self.tickets.acquire(lease).await.map_err(|it| self.refuse(request, it))?;
             }
             pass.expires = grant.expires.unwrap_or(pass.expires);

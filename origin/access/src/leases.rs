@@ -34,6 +34,8 @@ pub(crate) struct LeaseUpdate {
     pub(crate) acquire: Option<Lease>,
     /// Takes nothing. Refused if other addresses have all of its holder's slots.
     pub(crate) probe: Option<Lease>,
+    /// Takes nothing. The answer is the session that its address has of its holder, if there is one.
+    pub(crate) find: Option<Lease>,
 }
 
 struct Held {
@@ -58,6 +60,11 @@ impl Leases {
         is_serving: impl Fn(u64) -> bool,
         now: Instant,
     ) -> Vec<u64> {
+        if let Some(wanted) = update.find {
+            let mut held = self.held.get(&wanted.holder).into_iter().flatten();
+            let own = held.rfind(|held| held.until > now && held.lease.client == wanted.client);
+            return own.map(|held| held.lease.session).into_iter().collect();
+        }
         for lease in &update.release {
             if let Some(held) = self.held.get_mut(&lease.holder) {
                 held.retain(|it| it.lease.session != lease.session);
@@ -73,6 +80,9 @@ impl Leases {
             let counted = held.iter().filter(|it| it.node == node || is_serving(it.node)).count();
             let has_room = counted < lease.max as usize;
             let gives_way = |it: &Held| it.lease.is_replaceable && it.lease.client == lease.client;
+            // A second view does not make its player's session replaceable.
+            let is_replaceable =
+                lease.is_replaceable && own.is_none_or(|index| held[index].lease.is_replaceable);
             match own.or_else(|| held.iter().position(gives_way).filter(|_| is_new && !has_room)) {
                 Some(index) => drop(held.remove(index)),
                 None if has_room => {}
@@ -81,7 +91,11 @@ impl Leases {
                     continue;
                 }
             }
-            held.push(Held { lease: *lease, node, until: now + LIFETIME });
+            held.push(Held {
+                lease: Lease { is_replaceable, ..*lease },
+                node,
+                until: now + LIFETIME,
+            });
         }
         if let Some(probe) = update.probe {
             let held = self.held.get(&probe.holder).into_iter().flatten();

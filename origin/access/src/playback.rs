@@ -29,6 +29,13 @@ impl Viewer {
         self.grant.client(address)
     }
 
+    /// Whether anybody at any address may get the same.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_public(&self) -> bool {
+        self.grant.public
+    }
+
     /// Whether a pass would take one of its token's `max_sessions`.
     #[doc(hidden)]
     #[must_use]
@@ -85,6 +92,15 @@ impl Access {
     /// The token's `max_sessions` is reached.
     pub async fn start_playback(&self, viewer: &Viewer) -> Result<Option<String>, Refusal> {
         self.issue_recording_pass(&viewer.request, &viewer.grant).await
+    }
+
+    /// Like [`Self::start_playback`]; see [`Self::issue_pass_beside`].
+    ///
+    /// # Errors
+    /// As there.
+    pub async fn start_playback_beside(&self, viewer: &Viewer) -> Result<Option<String>, Refusal> {
+        Self::check_recordings(&viewer.grant)?;
+        self.issue_pass_for((RECORDINGS, true), &viewer.request, &viewer.grant).await
     }
 
     /// Checks a request for what lies below a first playlist.

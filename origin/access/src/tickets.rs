@@ -273,6 +273,12 @@ impl Tickets {
         if is_granted { Ok(()) } else { Err(too_many_sessions(lease.max)) }
     }
 
+    /// The session that the lease's address has of its holder.
+    pub(crate) async fn find_session(&self, lease: Lease) -> Result<Option<u64>, Refusal> {
+        let _turn = self.calls.wait(ClientId::Subject(lease.holder)).await;
+        Ok(self.send(LeaseUpdate { find: Some(lease), ..LeaseUpdate::default() }).await?.pop())
+    }
+
     /// Refuses if other addresses have all of the holder's slots.
     pub(crate) async fn probe(&self, lease: Lease) -> Result<(), Refusal> {
         let update = LeaseUpdate { probe: Some(lease), ..LeaseUpdate::default() };

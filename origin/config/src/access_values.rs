@@ -25,6 +25,7 @@ macro_rules! lists {
         }
     )*};
 }
+pub(crate) use lists;
 
 lists! {
     StreamGlob: StreamGlob::parse, "a list of patterns of stream names such as [\"auction/*\"]";

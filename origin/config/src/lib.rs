@@ -12,6 +12,7 @@ mod confusables;
 mod findings;
 mod header;
 mod key;
+mod media_values;
 mod mistakes;
 mod node;
 mod page_origin;

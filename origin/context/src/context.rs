@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::body::Body;
 use headwater_access::{Access, Action, Grant, Protocol};
@@ -46,6 +47,11 @@ impl Context {
     /// The configuration as last reloaded.
     pub fn config(&self) -> Arc<Tree> {
         Arc::clone(&self.reloads.borrow())
+    }
+
+    /// The latency that a stream's players hold unless they choose their own.
+    pub fn target_latency(&self, stream: &StreamName) -> Option<Duration> {
+        self.config().target_latency(stream).max(self.streams.angle_latency(stream))
     }
 
     /// Whether the node shuts down, or its cluster drains or has removed it, so that players should move.

@@ -60,6 +60,12 @@ pub trait Clips: Send + Sync {
     ) -> Vec<Option<String>>;
 }
 
+/// The cameras of a scene.
+pub trait Scenes: Send + Sync {
+    /// All angles of the scene that `stream` shows; empty if it is no angle.
+    fn angles_of(&self, stream: &StreamName) -> Vec<StreamName>;
+}
+
 /// The node's place among the others.
 pub trait RelayTree: Send + Sync {
     /// This node's planned parents in the tree of `stream` below `root`, best first.

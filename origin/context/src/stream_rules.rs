@@ -58,6 +58,12 @@ impl Selector for Vec<StreamGlob> {
     }
 }
 
+impl Selector for Vec<StreamName> {
+    fn selects(&self, stream: &StreamName) -> bool {
+        self.contains(stream)
+    }
+}
+
 impl Selector for StreamName {
     fn selects(&self, stream: &StreamName) -> bool {
         self == stream
@@ -134,6 +140,12 @@ impl<R: Rule> Entries<R> {
         stream: &StreamName,
     ) -> impl Iterator<Item = (NodeId, &Result<R, Unreadable>)> {
         self.applied.iter().filter_map(move |entry| Some((entry.node, entry.first_match(stream)?)))
+    }
+
+    /// All rules that can be read, in the order in which they apply.
+    pub fn readable(&self) -> impl Iterator<Item = (&R::Streams, &R)> {
+        let rules = self.applied.iter().flat_map(|entry| &entry.rules);
+        rules.filter_map(|(streams, rule)| streams.as_ref().zip(rule.as_ref().ok()))
     }
 
     /// Whether the other nodes see a rule of this node for the stream.
@@ -261,7 +273,7 @@ impl StreamRules {
             let pause = match self.cluster.change_shared(&name, |_| value.clone()).await {
                 Ok(()) => continue,
                 Err(SharedError::Refused(error)) => {
-                    tracing::error!(%error, "the cluster refuses this origin's [[drm]], [[ads]] and [[pull]], so other nodes do not apply them: use fewer sections");
+                    tracing::error!(%error, "the cluster refuses this origin's [[drm]], [[ads]], [[pull]], [[captions]] and [[angles]], so other nodes do not apply them: use fewer sections");
                     REFUSED_INTERVAL
                 }
                 Err(error) => {

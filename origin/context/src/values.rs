@@ -36,6 +36,12 @@ fn integer(value: &Value, least: u64) -> Option<u64> {
 }
 
 impl Time {
+    /// Like [`Self::milliseconds`], for a capture time, which players give with a fraction.
+    pub fn rounded_milliseconds(&self, what: &str) -> Result<u64, Problem> {
+        Self(self.0.as_f64().map_or_else(|| self.0.clone(), |time| time.round().into()))
+            .milliseconds(what)
+    }
+
     /// A refusal names the member as `what`.
     pub fn milliseconds(&self, what: &str) -> Result<u64, Problem> {
         let date = self.0.as_str().and_then(|text| OffsetDateTime::parse(text, &Rfc3339).ok());

@@ -7,6 +7,8 @@
 
 pub mod clock;
 mod deprecated;
+#[doc(hidden)]
+pub mod events;
 pub mod ingest;
 pub mod layers;
 pub mod listen;

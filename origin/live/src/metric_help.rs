@@ -3,6 +3,10 @@
 /// Each metric's name and description.
 pub const METRICS: &[(&str, &str)] = &[
     (
+        "headwater_events_total",
+        "Events and captions for streams that this node owns, by result: accepted, or the refusal's type.",
+    ),
+    (
         "headwater_ad_cues_total",
         "SCTE-35 cues from publishers, by result: applied, ignored (a repeat), invalid or dropped.",
     ),

@@ -1,6 +1,7 @@
 //! The registry of the node's streams: those published here and those pulled from other nodes.
 
 mod admission;
+mod events;
 mod published;
 mod remote;
 mod standby;
@@ -27,6 +28,7 @@ pub use self::transcoded::{TRANSCODED_TRACKS, TranscodedTracks, TranscodedWriter
 use crate::clock::Clock;
 #[doc(hidden)]
 pub use crate::deprecated::streams::*;
+use crate::events::SharedEventSettings;
 use crate::ingest::{CueObserver, EndReason, IngestOptions, PlacedCue};
 use crate::ownership::{ClaimError, OwnerUpdate, Ownership, PauseDetector};
 
@@ -155,6 +157,7 @@ struct Shared {
     on_cue: OnceLock<CueObserver>,
     redundancy: OnceLock<Arc<dyn Redundancy>>,
     on_demand: OnceLock<DemandObserver>,
+    event_settings: SharedEventSettings,
 }
 
 type DemandObserver = Box<dyn Fn(&StreamName) -> bool + Send + Sync>;
@@ -180,6 +183,7 @@ impl Streams {
             on_cue: OnceLock::new(),
             redundancy: OnceLock::new(),
             on_demand: OnceLock::new(),
+            event_settings: Arc::default(),
             options,
         };
         Self { shared: Arc::new(shared) }

@@ -15,6 +15,7 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
+use headwater_media::captions::CaptionTracks;
 use headwater_media::{Language, StreamName, WallTime};
 use object_store::path::Path;
 use serde::{Deserialize, Serialize};
@@ -151,6 +152,8 @@ pub(crate) struct Format {
     pub(crate) shape: (u32, u32),
     /// The `EXT-X-KEY` lines of encrypted segments.
     pub(crate) keys: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) captions: Option<Box<CaptionTracks>>,
 }
 
 fn is_zero(number: &u8) -> bool {

@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures_util::future::select_all;
 use headwater_hls::packager::snapshot::{Segment as Packaged, SegmentState};
 use headwater_hls::packager::{Rendition, Rope, StreamRenditions, Version};
+use headwater_media::captions::CaptionTracks;
 use headwater_media::fmp4::Samples;
 use headwater_media::{BroadcastState, GroupSeq, MediaTime, WallTime};
 use tokio::sync::watch;
@@ -153,7 +154,9 @@ async fn spool(stream: &StreamRenditions, writer: &SpoolWriter, track: Track, fo
     let (config, Some(start)) = (&packaged.init.config, packaged.start()) else { return };
     let size = config.codec.display_size().map(|size| (size.width, size.height));
     let language = stream.broadcast().track(rendition.name()).and_then(|track| track.language());
+    let captions = CaptionTracks::of(stream.broadcast());
     let format = Format {
+        captions: (!captions.is_empty()).then(|| captions.into()),
         track: track.kind(),
         number: track.number(),
         language: language.map(|language| language.to_string()),

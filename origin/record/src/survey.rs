@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use headwater_media::captions::CaptionTracks;
+
 use crate::archive::{Archive, Windows};
 use crate::download::DownloadError;
 use crate::index::{Entry, Format, Track};
@@ -17,6 +19,7 @@ pub(crate) struct TrackSurvey {
     /// The first that begins with a keyframe.
     pub(crate) first_independent: Option<Entry>,
     pub(crate) newest_format: Arc<Format>,
+    pub(crate) captions: CaptionTracks,
     /// In bits per second.
     pub(crate) peak_bitrate: u64,
     /// Of its longest segment, in microseconds.
@@ -54,6 +57,7 @@ impl TrackSurvey {
             first: first.clone(),
             first_independent: None,
             newest_format: Arc::clone(&first.format),
+            captions: CaptionTracks::default(),
             peak_bitrate: 0,
             duration_max: 0,
         }
@@ -63,6 +67,9 @@ impl TrackSurvey {
         let Entry { format, segment, .. } = entry;
         if segment.independent && self.first_independent.is_none() {
             self.first_independent = Some(entry.clone());
+        }
+        if let Some(captions) = format.captions.as_deref().filter(|new| **new != self.captions) {
+            self.captions.merge(captions);
         }
         self.newest_format = Arc::clone(format);
         let bitrate = segment.bytes * 8_000_000 / segment.duration.max(500_000).unsigned_abs();

@@ -170,7 +170,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                     ended.set(cancelled(self.live.as_ref().map(|live| live.ended.clone())));
                 }
             }
-            self.pass_cues();
+            self.pass_data();
             tokio::select! {
                 biased;
                 flushed = self.flush() => flushed?,
@@ -180,10 +180,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         }
     }
 
-    fn pass_cues(&mut self) {
-        let cues = self.session.take_cues();
+    fn pass_data(&mut self) {
+        let messages = self.session.take_data();
         if let Some(live) = &self.live {
-            live.ingest.pass_cues(cues);
+            live.ingest.pass_data(messages, self.deps.clock.now());
         }
     }
 

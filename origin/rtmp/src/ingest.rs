@@ -3,11 +3,13 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use headwater_live::events::When;
 use headwater_live::ingest::{Publisher, PushError, RawFrame, TrackId};
 use headwater_live::sessions::SessionCounters;
 use headwater_media::{Codec, WallTime};
 
 use crate::cue::CueMessage;
+use crate::data::DataMessage;
 use crate::session::Event;
 use crate::tracks::{DemuxEvent, DemuxedFrame, Demuxer, TagError, TrackKey};
 
@@ -72,11 +74,27 @@ impl FlvIngest {
         Ok(())
     }
 
-    pub(crate) fn pass_cues(&self, messages: Vec<CueMessage>) {
-        for CueMessage { cues, time } in messages {
-            match cues {
-                Ok(cues) => cues.into_iter().for_each(|cue| self.publisher.cue(cue, time)),
-                Err(error) => self.publisher.warn_of_cue(&error),
+    pub(crate) fn pass_data(&self, messages: Vec<DataMessage>, now: WallTime) {
+        for message in messages {
+            match message {
+                DataMessage::Cue(CueMessage { cues: Ok(cues), time }) => {
+                    cues.into_iter().for_each(|cue| self.publisher.cue(cue, time))
+                }
+                DataMessage::Cue(CueMessage { cues: Err(error), .. }) => {
+                    self.publisher.warn_of_cue(&error)
+                }
+                // Some encoders give data messages no time.
+                DataMessage::Event(0, content) => {
+                    self.publisher.event(content, When::NextFrame, now)
+                }
+                DataMessage::Event(time, content) => self.publisher.event(
+                    content,
+                    When::Time(self.tracks.widened(time) * 1_000),
+                    now,
+                ),
+                DataMessage::Dropped(why) => {
+                    self.publisher.warn(why, format!("an RTMP data message was dropped: {why}"))
+                }
             }
         }
     }

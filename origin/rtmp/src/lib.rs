@@ -10,6 +10,7 @@ pub mod chunk;
 pub mod client;
 mod connection;
 mod cue;
+mod data;
 mod deprecated;
 pub mod error;
 pub mod flv;

@@ -9,7 +9,7 @@ use headwater_media::StreamName;
 
 use super::amf0::{self, Value};
 use super::chunk::{ChunkLimits, ChunkReader, Message};
-use super::cue::{self, CueMessage};
+use super::data::{self, DataMessage};
 use super::error::RtmpError;
 use super::handshake::Handshake;
 use super::reply::{Replies, kind, user_control};
@@ -32,8 +32,8 @@ const ACK_WINDOW_MIN: u32 = 4_096;
 /// of silence, and static video fills a window slowly.
 const ACK_BYTES_MAX: u32 = 128 << 10;
 
-/// Maximum ad cues per read.
-const CUES_MAX: usize = 16;
+/// Maximum ad cues and events per read.
+const DATA_MESSAGES_MAX: usize = 256;
 
 /// Limits of a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -133,7 +133,7 @@ pub struct Session {
     received: u32,
     unacknowledged: u32,
     ack_window: u32,
-    cues: Vec<CueMessage>,
+    data: Vec<DataMessage>,
 }
 
 /// An aggregate message being split.
@@ -164,7 +164,7 @@ impl Session {
             received: 0,
             unacknowledged: 0,
             ack_window: ACK_WINDOW_DEFAULT,
-            cues: Vec::new(),
+            data: Vec::new(),
         }
     }
 
@@ -216,9 +216,9 @@ impl Session {
         self.replies.take()
     }
 
-    /// The ad cues since the last call.
-    pub(crate) fn take_cues(&mut self) -> Vec<CueMessage> {
-        std::mem::take(&mut self.cues)
+    /// The ad cues and events since the last call.
+    pub(crate) fn take_data(&mut self) -> Vec<DataMessage> {
+        std::mem::take(&mut self.data)
     }
 
     /// Whether a publish is in progress.
@@ -309,7 +309,7 @@ impl Session {
             kind::AUDIO | kind::VIDEO | kind::AGGREGATE => {
                 return self.media(kind, timestamp, payload);
             }
-            kind::DATA_AMF0 | kind::DATA_AMF3 => return Ok(self.data(kind, &payload)),
+            kind::DATA_AMF0 | kind::DATA_AMF3 => return Ok(self.data(kind, timestamp, &payload)),
             kind::COMMAND_AMF0 => return self.command(stream, &payload),
             kind::COMMAND_AMF3 => return self.command(stream, without_wrapper(&payload)),
             // Ingest needs neither shared objects nor unknown types.
@@ -373,6 +373,7 @@ impl Session {
                         return Ok(Some(event));
                     }
                 }
+                kind::DATA_AMF0 => drop(self.script_tag(time, &body)),
                 _ => {}
             }
         }
@@ -380,29 +381,36 @@ impl Session {
     }
 
     /// The body of a data tag in an FLV file.
-    pub(crate) fn script_tag(&mut self, body: &[u8]) -> Option<Event> {
-        self.data(kind::DATA_AMF0, body)
+    pub(crate) fn script_tag(&mut self, time: u32, body: &[u8]) -> Option<Event> {
+        self.data(kind::DATA_AMF0, time, body)
     }
 
-    /// Metadata is only a hint, so invalid or oversized messages are ignored.
-    fn data(&mut self, kind: u8, payload: &[u8]) -> Option<Event> {
-        if !self.is_live() || payload.len() > COMMAND_BYTES_MAX {
+    /// A data message that cannot be used does not end the session.
+    fn data(&mut self, kind: u8, time: u32, payload: &[u8]) -> Option<Event> {
+        if !self.is_live() {
             return None;
         }
         let payload = if kind == kind::DATA_AMF3 { without_wrapper(payload) } else { payload };
-        let values = match amf0::decode_all(payload) {
-            Ok(values) => values,
-            Err(error) => {
-                tracing::debug!(%error, "ignoring metadata that is not AMF0");
-                return None;
-            }
+        let values =
+            (payload.len() <= COMMAND_BYTES_MAX).then(|| amf0::decode_all(payload).ok()).flatten();
+        let Some(values) = values else {
+            self.keep(DataMessage::Dropped("it is too large, or not AMF0"));
+            return None;
         };
-        let mut values = values.into_iter().skip_while(|v| v.as_str() == Some("@setDataFrame"));
-        let (name, body) = (values.next()?, values.next()?);
-        if cue::MESSAGES.contains(&name.as_str()?) && self.cues.len() < CUES_MAX {
-            self.cues.extend(CueMessage::read(&body));
+        let prefixes = values.iter().take_while(|value| value.as_str() == Some(data::KEPT)).count();
+        let (name, arguments) = values[prefixes..].split_first()?;
+        if name.as_str()? == "onMetaData" {
+            return arguments.first().cloned().map(Event::Metadata);
         }
-        (name.as_str()? == "onMetaData").then_some(Event::Metadata(body))
+        self.keep(DataMessage::read(name.as_str()?, arguments, (time, prefixes > 0))?);
+        None
+    }
+
+    fn keep(&mut self, message: DataMessage) {
+        match self.data.get_mut(DATA_MESSAGES_MAX - 1) {
+            Some(last) => *last = DataMessage::Dropped("too many came at once"),
+            None => self.data.push(message),
+        }
     }
 
     fn command(&mut self, stream: u32, payload: &[u8]) -> Result<Option<Event>, RtmpError> {

@@ -170,8 +170,12 @@ impl Demuxer {
     }
 
     /// Unwraps a 32-bit timestamp to the value nearest to the last tag of any track.
+    pub(crate) fn widened(&self, time: u32) -> i64 {
+        widen(time.into(), 32, self.last_millis)
+    }
+
     fn millis(&mut self, time: u32) -> i64 {
-        *self.last_millis.insert(widen(time.into(), 32, self.last_millis))
+        *self.last_millis.insert(self.widened(time))
     }
 
     /// Handles the body of a video message.

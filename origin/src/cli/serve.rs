@@ -9,8 +9,8 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use super::ServeArgs;
-use crate::config::DemoSection;
-use crate::demo::{self, DemoOptions};
+use crate::config::{DemoMatch, DemoSection};
+use crate::demo::{self, DemoError, DemoOptions, game};
 use crate::node::{Node, Reloader, api_url};
 use crate::{fd_limit, logging};
 
@@ -71,9 +71,10 @@ pub(super) fn serve(args: ServeArgs, demo: bool) -> anyhow::Result<()> {
 fn start_demo(node: &Node, shutdown: CancellationToken) {
     let app = node.app();
     let options = demo_options(&app.config.tree().section());
+    let has_match = app.config.tree().section::<DemoMatch>().sports;
     match node.addresses().http {
         Some(http) => {
-            if let Err(error) = super::print(&demo_pages(&api_url(http), &options)) {
+            if let Err(error) = super::print(&demo_pages(&api_url(http), &options, has_match)) {
                 tracing::warn!(%error, "cannot print the demo's page");
             }
         }
@@ -82,22 +83,45 @@ fn start_demo(node: &Node, shutdown: CancellationToken) {
     let sale = node.rooms().demo_sale(options.stream.clone());
     tokio::spawn(shutdown.clone().run_until_cancelled_owned(sale));
     let (streams, sessions, clock) = (app.streams.clone(), app.sessions.clone(), app.clock);
-    tokio::spawn(async move {
-        match demo::run(options, streams, sessions, clock, shutdown.clone()).await {
-            Ok(()) => tracing::info!("the demo has ended"),
-            Err(_) if shutdown.is_cancelled() => tracing::info!("the demo has ended with the node"),
-            Err(error) => tracing::error!(%error, "the demo has failed"),
-        }
-    });
+    if has_match {
+        let angles = game::angles();
+        node.rooms().open_to_guests(angles[0].clone());
+        node.sports().add_demo(angles.into(), game::LANGUAGES.map(String::from).into());
+        let running = game::run(streams.clone(), sessions.clone(), clock, shutdown.clone());
+        tokio::spawn(log_end("the demo's match", running, shutdown.clone()));
+    }
+    tokio::spawn(log_end(
+        "the demo",
+        demo::run(options, streams, sessions, clock, shutdown.clone()),
+        shutdown,
+    ));
+}
+
+async fn log_end(
+    what: &str,
+    running: impl Future<Output = Result<(), DemoError>>,
+    shutdown: CancellationToken,
+) {
+    match running.await {
+        Ok(()) => tracing::info!("{what} has ended"),
+        Err(_) if shutdown.is_cancelled() => tracing::info!("{what} has ended with the node"),
+        Err(error) => tracing::error!(%error, "{what} has failed"),
+    }
 }
 
 /// The first line is the player's address alone, for scripts.
-fn demo_pages(base: &str, DemoOptions { stream, .. }: &DemoOptions) -> String {
+fn demo_pages(base: &str, DemoOptions { stream, .. }: &DemoOptions, has_match: bool) -> String {
+    let [main, _] = game::angles();
+    let game = if has_match {
+        format!("{base}/examples/match/{main}  a match, with angles and replays\n")
+    } else {
+        String::new()
+    };
     format!(
         "{base}/play/{stream}\n\
          {base}/rooms/{stream}/-/sale   bid in the demo's sale\n\
          {base}/rooms/{stream}/-/clerk  run it as its clerk\n\
-         {base}/rooms/{stream}/-/board  the screen in the saleroom\n"
+         {base}/rooms/{stream}/-/board  the screen in the saleroom\n{game}"
     )
 }
 

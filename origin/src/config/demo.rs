@@ -22,8 +22,17 @@ section! {
     }
 }
 
+section! {
+    /// The match of `headwater demo`.
+    DemoMatch ["demo"] {
+        /// Also publishes a match, as `match/main` and `match/goal`.
+        sports: bool = true;
+    }
+}
+
 pub(crate) const SCHEMA: Schema = Schema { add, check: |_, _| {}, reloaded: &[] };
 
 fn add(config: &mut Tree) {
     config.add_section(DemoSection::default());
+    config.add_section(DemoMatch::default());
 }

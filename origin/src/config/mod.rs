@@ -32,7 +32,7 @@ use headwater_webrtc::WebRtcSection;
 pub use headwater_webrtc::{IceServer, WebRtc};
 
 pub use self::demo::Demo;
-pub(crate) use self::demo::DemoSection;
+pub(crate) use self::demo::{DemoMatch, DemoSection};
 pub use self::reading::Reading;
 pub use self::views::{ExtendedConfig, RawConfig};
 
@@ -47,6 +47,7 @@ pub(crate) const SCHEMAS: &[Schema] = &[
     headwater_ads::SCHEMA,
     headwater_record::SCHEMA,
     headwater_sources::SCHEMA,
+    headwater_sports::SCHEMA,
 ];
 
 /// A validated configuration, required to start a node.

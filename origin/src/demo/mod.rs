@@ -1,7 +1,10 @@
 //! The test stream of `headwater demo`: a moving test pattern with a burnt-in clock, and a tone. It
 //! is published through the same interface as any other stream.
 
+mod canvas;
 mod font;
+pub(crate) mod game;
+mod pitch;
 mod test_pattern;
 mod tone;
 
@@ -26,7 +29,7 @@ use thiserror::Error;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-use self::test_pattern::TestPattern;
+use self::canvas::Canvas;
 use self::tone::Tone;
 
 /// Just under two seconds, so that the frame at the two-second mark is the keyframe.
@@ -97,6 +100,19 @@ pub async fn run(
     clock: Clock,
     shutdown: CancellationToken,
 ) -> Result<(), DemoError> {
+    publish((options, test_pattern::draw), streams, sessions, clock, shutdown).await
+}
+
+/// Draws the frame with this time, in milliseconds since 1970, and this number.
+type Painter = fn(&mut Canvas, i64, u64);
+
+async fn publish(
+    (options, paint): (DemoOptions, Painter),
+    streams: Streams,
+    sessions: Sessions,
+    clock: Clock,
+    shutdown: CancellationToken,
+) -> Result<(), DemoError> {
     let session = sessions.open(SessionInfo {
         role: Role::Publisher,
         protocol: "demo",
@@ -106,7 +122,7 @@ pub async fn run(
     let publisher = streams.publish(&options.stream, &session).await?;
     let ended = publisher.ended();
     let counters = Arc::clone(session.counters());
-    let mut generator = Generator::new(&options, publisher, counters, clock)?;
+    let mut generator = Generator::new(&options, paint, publisher, counters, clock)?;
     let mut ticks = tokio::time::interval(Duration::from_secs(1) / options.fps.max(1));
     // A machine that cannot keep up drops frames, as a camera would.
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -130,7 +146,8 @@ struct Generator {
     counters: Arc<SessionCounters>,
     video: TrackId,
     audio: TrackId,
-    pattern: TestPattern,
+    canvas: Canvas,
+    paint: Painter,
     encoder: Encoder,
     units: h264::AccessUnits,
     tone: Tone,
@@ -144,6 +161,7 @@ struct Generator {
 impl Generator {
     fn new(
         options: &DemoOptions,
+        paint: Painter,
         mut publisher: Publisher,
         counters: Arc<SessionCounters>,
         clock: Clock,
@@ -168,7 +186,8 @@ impl Generator {
             counters,
             video,
             audio,
-            pattern: TestPattern::new(options.width, options.height),
+            paint,
+            canvas: Canvas::new(options.width, options.height),
             encoder,
             units: h264::AccessUnits::default(),
             tone: Tone::new()?,
@@ -181,13 +200,13 @@ impl Generator {
     /// Publishes one video frame and the audio up to it.
     fn next_frame(mut self) -> Result<Self, DemoError> {
         let now = self.clock.now();
-        self.pattern.draw(now.micros().div_euclid(1_000), self.frames);
+        (self.paint)(&mut self.canvas, now.micros().div_euclid(1_000), self.frames);
         self.frames += 1;
         if now.micros() >= self.next_keyframe {
             self.encoder.force_intra_frame();
             self.next_keyframe = now.micros() + KEYFRAME_INTERVAL_MICROS;
         }
-        let bits = self.encoder.encode(&self.pattern)?.to_vec();
+        let bits = self.encoder.encode(&self.canvas)?.to_vec();
         let unit = self.units.annex_b(&bits)?;
         if let Some(config) = unit.config_changed {
             self.publisher.configure(self.video, Codec::H264(config))?;

@@ -29,6 +29,7 @@ pub(super) fn router() -> Router<Arc<Site>> {
         .route("/embed/{*stream}", get(embed))
         .route("/examples/{*page}", get(page))
         .route("/sdk/headwater.js", get(page))
+        .route("/sdk/sports.js", get(page))
         .route("/sdk/publisher.js", get(page))
         .route("/sdk/headwater.d.ts", get(page))
         .route("/assets/{*file}", get(page))

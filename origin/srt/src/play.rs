@@ -221,6 +221,7 @@ impl<'a> Reader<'a> {
             independent.or(window.last()).map(|group| group.seq())
         });
         let start = lead.map_or(Start::Newest, |seq| Start::At(seq, 0));
+        self.muxer.expect_events_of(&track);
         let cursor = track.read(start);
         let kind = track.kind();
         let input = Input { track, cursor, config, group: None, first: false, ended: false };
@@ -350,8 +351,9 @@ impl<'a> Reader<'a> {
                         if let (Some(frame), Some(group)) = (entry.frame(), &input.group) {
                             let first = std::mem::take(&mut input.first);
                             let group = Arc::clone(group);
-                            let frame = frame.clone();
-                            self.interleaver.push(now, index, QueuedFrame { frame, group, first });
+                            let (frame, events) = (frame.clone(), entry.events());
+                            let queued = QueuedFrame { frame, events, group, first };
+                            self.interleaver.push(now, index, queued);
                         }
                     }
                     Item::GroupEnd(_) => {}
@@ -397,6 +399,7 @@ impl<'a> Reader<'a> {
 
     fn mux(&mut self, index: usize, queued: &QueuedFrame) -> Result<(), MuxError> {
         let config = &queued.group.header().config;
+        self.muxer.push_events(&queued.events, &mut self.out);
         let mut result = self.muxer.push(index, &queued.frame, config, &mut self.out);
         if matches!(result, Err(MuxError::CodecChanged(_)))
             && let Some(input) = self.inputs.get_mut(index)

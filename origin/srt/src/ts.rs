@@ -9,11 +9,14 @@ mod parser;
 
 use std::collections::HashSet;
 
+use headwater_live::events::When;
 use headwater_live::ingest::{Publisher, PushError, RawFrame, TrackId};
 use headwater_live::recode::{NewRecoder, no_recoder};
 use headwater_media::codec::{CodecError, FrameStamp, ParsedFrame};
 use headwater_media::time::widen;
-use headwater_media::ts::{DemuxOptions, Demuxer, Event, LostReason, Pes, SCTE_35, StreamFormat};
+use headwater_media::ts::{
+    DemuxOptions, Demuxer, Event, LostReason, Pes, SCTE_35, StreamFormat, may_be_metadata,
+};
 use headwater_media::{ClockRate, Labels, Language, MediaKind, MediaTime, WallTime};
 use metrics::counter;
 
@@ -166,6 +169,16 @@ impl TsIngest {
                 }
             }
             Event::Cues(Err(error)) => self.publisher.warn_of_cue(&error),
+            Event::Metadata(pts, content) => {
+                let time = pts.map(|ticks| MediaTime::new(ticks, ClockRate::VIDEO).micros());
+                self.publisher.event(content, time.map_or(When::NextFrame, When::Time), now);
+            }
+            Event::Data { pid, name } if may_be_metadata(name) => {
+                tracing::info!(
+                    pid,
+                    "{name} in the MPEG-TS stream is forwarded only if it is ID3 or KLV"
+                );
+            }
             Event::Data { pid, name } if name != SCTE_35 => {
                 tracing::info!(pid, "{name} in the MPEG-TS stream is not forwarded");
             }

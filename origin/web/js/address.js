@@ -64,6 +64,8 @@ export function playerAttributes(stream, query) {
     'target-latency': query.get('target-latency'),
     quality: query.get('quality'),
     language: query.get('language'),
+    captions: query.get('captions'),
+    angle: query.get('angle'),
     dvr: query.get('dvr'),
     controls: query.get('controls'),
     servers: serversOf(query).join() || null,

@@ -34,7 +34,7 @@ export function addPlayer(attributes) {
 
 /**
  * Starts the page's player and joins its room.
- * @param {'auction' | 'watch'} page
+ * @param {'auction' | 'watch' | 'match'} page
  */
 export function joinRoom(page) {
   const [stream, query] = [streamOfPage(`examples/${page}`), new URLSearchParams(window.location.search)];

@@ -13,6 +13,7 @@ export class Connection {
   stats = new WebRtcStats(this.pc);
   video = this.pc.addTransceiver('video', { direction: 'recvonly' });
   #audio = this.pc.addTransceiver('audio', { direction: 'recvonly' });
+  events = this.pc.createDataChannel('events');
 
   constructor() {
     this.pc.addEventListener('track', ({ track }) => this.media.addTrack(track));

@@ -53,6 +53,7 @@ export class Controls {
   #goLive = button('live');
   #language = create('select', { class: 'language', hidden: '' });
   #quality = create('select', { class: 'quality', hidden: '' });
+  #extras = create('span', { class: 'extras' });
   #pip = button('pip');
   #full = button('full');
   #bar = create('div', { class: 'bar', part: 'controls' });
@@ -71,7 +72,7 @@ export class Controls {
     const gap = create('span', { class: 'gap' });
     this.#unmute.append(icon(ICONS.muted), create('span'));
     this.#bar.append(this.#toggle, this.#mute, this.#volume, slider, this.#latency, clock, this.#goLive, gap);
-    this.#bar.append(this.#language, this.#quality, this.#pip, this.#full);
+    this.#bar.append(this.#extras, this.#language, this.#quality, this.#pip, this.#full);
     this.#frame.append(
       this.video,
       this.#centre,
@@ -110,11 +111,13 @@ export class Controls {
   /** @param {Player} player */
   attach(player) {
     [this.#player, this.#qualities] = [player, null];
+    this.#extras.replaceChildren();
     player.addEventListener('state', () => {
       this.#show();
       this.#wake();
     });
-    for (const type of ['time', 'ad', 'language']) player.addEventListener(type, () => this.#show());
+    for (const type of ['time', 'ad', 'language', 'captions', 'angle', 'replay'])
+      player.addEventListener(type, () => this.#show());
     player.addEventListener('quality', ({ detail }) => {
       this.#qualities = detail;
       this.#show();
@@ -141,6 +144,10 @@ export class Controls {
   /** The element whose audio the viewer hears. */
   get audible() {
     return this.#player?.ad?.video ?? this.video;
+  }
+
+  get sports() {
+    return this.#player?.sports;
   }
 
   get #isOver() {
@@ -216,6 +223,7 @@ export class Controls {
     this.#showCentre();
     this.#showBar();
     this.#showMenus();
+    this.sports?.menus.show(this.#host, this.#extras, this.#text);
     // A control that disappears would drop the keyboard's focus.
     if (focused instanceof HTMLElement && focused.hidden) this.#toggle.focus();
   }

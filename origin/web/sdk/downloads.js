@@ -17,14 +17,17 @@ export class Downloads {
   bytes = 0;
   #context;
   #adaptation;
+  #entry;
   #pass = new Pass();
   #timeoutMs = DOWNLOAD_TIMEOUT_MIN_MS;
 
   /**
    * @param {EngineContext} context
    * @param {Adaptation} adaptation
+   * @param {string} entry the multivariant playlist
    */
-  constructor(context, adaptation) {
+  constructor(context, adaptation, entry = 'index.m3u8') {
+    this.#entry = entry;
     this.#context = context;
     this.#adaptation = adaptation;
   }
@@ -46,7 +49,7 @@ export class Downloads {
     const [pass = ''] = /^-\/~[^/]+\//.exec(known?.folder ?? '') ?? [];
     const token = this.#context.token.value;
     const query = known ? {} : { CMCD: this.#context.cmcd({ ot: 'm' }) };
-    const bytes = await this.#get(`${pass}index.m3u8`, { ...query, ...(token && !pass && { token }) }, signal);
+    const bytes = await this.#get(pass + this.#entry, { ...query, ...(token && !pass && { token }) }, signal);
     return { text: new TextDecoder().decode(bytes), pass };
   }
 

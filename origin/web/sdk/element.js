@@ -6,17 +6,43 @@ import { Player } from './player.js';
 import { parseDuration } from './source.js';
 
 /** @import { PlayerTexts } from './texts.js' */
-/** @import { Listens, PlayerEvents, PlayerOptions, TokenSource } from './types.js' */
+/** @import { Listens, PlayerEvents, PlayerOptions, ReplayOptions, TokenSource } from './types.js' */
 
-const EVENTS = ['state', 'latency', 'quality', 'time', 'language', 'error', 'ad', 'report'];
+const EVENTS = [
+  'state',
+  'latency',
+  'quality',
+  'time',
+  'language',
+  'error',
+  'ad',
+  'report',
+  'data',
+  'captions',
+  'angle',
+  'replay',
+  'replay-data',
+];
 /** Attributes whose change needs a new player. */
 const RESTARTING = ['src', 'protocol', 'target-latency', 'servers', 'cmcd', 'dvr'];
-const SETTERS = ['src', 'token', 'quality', 'language', 'poster', 'muted', 'controls', 'drm', 'texts'];
+const SETTERS = [
+  'src',
+  'token',
+  'quality',
+  'language',
+  'captions',
+  'angle',
+  'poster',
+  'muted',
+  'controls',
+  'drm',
+  'texts',
+];
 
 const PlayerElementBase = /** @type {new () => Listens<PlayerEvents> & HTMLElement} */ (ElementBase);
 
 export class HeadwaterPlayer extends PlayerElementBase {
-  static observedAttributes = [...RESTARTING, 'token', 'quality', 'language', 'poster', 'muted'];
+  static observedAttributes = [...RESTARTING, 'token', 'quality', 'language', 'captions', 'angle', 'poster', 'muted'];
 
   ui = new Controls(this);
   /** @type {Player | null} */
@@ -91,6 +117,28 @@ export class HeadwaterPlayer extends PlayerElementBase {
 
   set language(language) {
     this.setAttribute('language', language ?? '');
+  }
+
+  get data() {
+    return this.player?.data ?? {};
+  }
+
+  /** @returns {string | null} */
+  get captions() {
+    return this.player?.captions ?? this.getAttribute('captions');
+  }
+
+  set captions(captions) {
+    this.setAttribute('captions', captions ?? 'off');
+  }
+
+  /** @returns {string | null} */
+  get angle() {
+    return this.player?.angle ?? (this.getAttribute('angle') || null);
+  }
+
+  set angle(angle) {
+    this.setAttribute('angle', angle ?? '');
   }
 
   /** An image's address, or `none`. By default a player that does not start by itself shows the thumbnail. */
@@ -176,6 +224,11 @@ export class HeadwaterPlayer extends PlayerElementBase {
     this.player?.seek(time);
   }
 
+  /** @param {ReplayOptions} [options] */
+  async replay(options) {
+    return this.player?.replay(options) ?? false;
+  }
+
   goLive() {
     this.player?.goLive();
   }
@@ -200,6 +253,7 @@ export class HeadwaterPlayer extends PlayerElementBase {
     if (name === 'muted') this.muted = value !== null;
     else if (name === 'quality' && this.player) this.player.quality = this.quality;
     else if (name === 'language' && this.player) this.player.language = value || null;
+    else if ((name === 'captions' || name === 'angle') && this.player) this.player[name] = value;
     else if (name === 'token' && this.player) this.player.token = value || null;
     if (!RESTARTING.includes(name) || before === value) return;
     this.#isStale = true;
@@ -235,6 +289,8 @@ export class HeadwaterPlayer extends PlayerElementBase {
       targetLatency: parseDuration(this.getAttribute('target-latency')),
       quality: this.quality,
       language: this.getAttribute('language'),
+      captions: this.getAttribute('captions'),
+      angle: this.getAttribute('angle'),
       dvr: parseDuration(this.getAttribute('dvr')),
       servers: this.getAttribute('servers')?.split(/[\s,]+/) ?? [],
       cmcd: this.hasAttribute('cmcd'),

@@ -18,6 +18,8 @@ export const MESSAGES = {
   'stream-ended': 'The stream has ended',
   'no-recording': 'This recording is not available.',
   'no-rewind': 'This stream cannot be rewound now.',
+  'no-replay': 'This replay is not available.',
+  'no-angle': 'This camera is not available.',
   unreachable: 'The server cannot be reached. Retrying',
   'media-unreachable': 'The server answers, but no media gets through to its WebRTC port. Retrying',
   overloaded: 'The server is busy. Retrying',

@@ -1,5 +1,7 @@
 // Reads the few fields of the node's fMP4 that the player needs (ISO/IEC 14496-12).
 
+/** @import { EventMessage } from './types.js' */
+
 /** The node numbers a fragment with its part's index in these bits. */
 const PART_INDEX_MASK = 0x3ff;
 /**
@@ -56,4 +58,31 @@ export function readPart(bytes, timescale) {
   const decoded = time.getUint8(0) === 1 ? time.getUint32(4) * 2 ** 32 + time.getUint32(8) : time.getUint32(4);
   const index = findBox(fragment, 'mfhd').getUint32(4) & PART_INDEX_MASK;
   return { index, decodedAt: decoded / timescale };
+}
+
+/**
+ * The events in a part or a segment. A `uuid` box describes each, and the `emsg` box after it has its data.
+ * @param {Uint8Array} bytes
+ * @param {(seconds: number) => number | null} wallOf
+ */
+export function readEvents(bytes, wallOf) {
+  const view = new DataView(bytes.buffer);
+  /** @type {(from: number, to: number) => any} */
+  const json = (from, to) => JSON.parse(new TextDecoder().decode(bytes.slice(from, to)).replace(/\0$/, ''));
+  /** @type {(from: number) => number} */
+  const afterText = (from) => bytes.indexOf(0, from) + 1;
+  /** @type {EventMessage[]} */
+  const events = [];
+  for (let at = 0, end, described; at + 8 <= bytes.length; at = end) {
+    end = at + Math.max(8, view.getUint32(at));
+    const type = typeAt(view, at + 4);
+    if (type === 'emsg' && described) {
+      // The scheme and its value follow 32 bytes of fields; the track's name follows 21 of ID3.
+      const from = afterText(afterText(at + 32));
+      described.data = described.format ? bytes.slice(from, end) : json(afterText(from + 21), end);
+    }
+    described = type === 'uuid' && typeAt(view, at + 8) === 'head' && json(at + 24, end);
+    if (described) events.push(Object.assign(described, { due: wallOf(described.due / 1000) }));
+  }
+  return events;
 }

@@ -7,6 +7,19 @@
  */
 export function cover(video, element) {
   element.className = 'held';
+  fit(video, element);
+  let top = /** @type {Element} */ (video);
+  // A held frame belongs below an ad or a slate.
+  while (element.localName !== 'canvas' && top.nextElementSibling?.className === 'held') top = top.nextElementSibling;
+  top.after(element);
+}
+
+/**
+ * Gives `element` the place and size of `video`.
+ * @param {HTMLVideoElement} video
+ * @param {HTMLElement} element
+ */
+export function fit(video, element) {
   Object.assign(element.style, {
     position: 'absolute',
     pointerEvents: 'none',
@@ -17,10 +30,6 @@ export function cover(video, element) {
     width: `${video.offsetWidth}px`,
     height: `${video.offsetHeight}px`,
   });
-  let top = /** @type {Element} */ (video);
-  // A held frame belongs below an ad or a slate.
-  while (element.localName !== 'canvas' && top.nextElementSibling?.className === 'held') top = top.nextElementSibling;
-  top.after(element);
 }
 
 export class Hold {

@@ -139,6 +139,7 @@ export class HttpEngine {
           new TrackBuffer(source, one.rendition),
           {
             downloads: this.#downloads,
+            onEvents: this.#context.onEvents,
             startTime: (playlist) => this.#startTime(playlist),
             onJump: (playlist) => {
               if (at === 0) this.#onJump(playlist);

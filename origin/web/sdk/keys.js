@@ -7,6 +7,7 @@ const TOGGLES = {
   ' ': (controls) => controls.togglePlay(),
   k: (controls) => controls.togglePlay(),
   m: (controls) => controls.toggleMute(),
+  c: (controls) => controls.sports?.captions.toggle(),
   f: (controls) => controls.toggleFullscreen(),
   i: (controls) => controls.togglePictureInPicture(),
 };

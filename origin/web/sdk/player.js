@@ -1,9 +1,11 @@
 // The player: runs one engine after another on a video element, and reports its state.
 import { Attempts } from './attempts.js';
 import { formatCmcd } from './cmcd.js';
+import { DataFeed, isText } from './data.js';
 import { PlayerError, REFUSALS, explain } from './errors.js';
 import { Hold } from './hold.js';
 import { Interstitials } from './interstitials.js';
+import { KIT } from './kit.js';
 import { matchLanguage } from './language.js';
 import { Lateness } from './lateness.js';
 import { Preload } from './preload.js';
@@ -20,7 +22,8 @@ import { Token } from './token.js';
 import { aborted, firstOf, pause } from './waiting.js';
 
 /** @import { Emitter, Engine, EngineContext, MediaStats, PlayerEvents, PlayerOptions } from './types.js' */
-/** @import { PlayerState, PlayerStats, Quality, TokenSource } from './types.js' */
+/** @import { PlayerState, PlayerStats, Quality, ReplayOptions, TokenSource } from './types.js' */
+/** @import { Sports } from './sports.js' */
 
 export { PlayerError };
 
@@ -34,6 +37,8 @@ const PAYMENT_POLL_MS = 2000;
 const REWIND_TRIES = 4;
 /** For so long after an outage, a stream that is not live counts as interrupted: its publisher must reconnect too. */
 const COMEBACK_MS = 15_000;
+/** After a static screen's last frame, events go on by the clock, this much later. */
+const STILL_VIDEO_MS = 2000;
 
 const PlayerBase = /** @type {new () => Emitter<PlayerEvents>} */ (EventTarget);
 
@@ -60,6 +65,12 @@ export class Player extends PlayerBase {
   qualities = [];
   /** @type {Route | null} */
   route = null;
+  /**
+   * Captions, angles and replays. Their script is loaded when they are first needed.
+   * @type {Sports | null}
+   */
+  sports = null;
+  #feed = new DataFeed((event) => this.#emit('data', event));
   #options;
   #token;
   #timeshift;
@@ -175,6 +186,54 @@ export class Player extends PlayerBase {
     this.#emitLanguage();
   }
 
+  /** The newest state of each track, as of the frame on screen. */
+  get data() {
+    return this.#feed.data;
+  }
+
+  /**
+   * The captions to show: a language, a channel such as `CC1`, empty for the first, or `off`.
+   * @returns {string}
+   */
+  get captions() {
+    return this.#options.captions ?? 'off';
+  }
+
+  /** @param {string | null} captions */
+  set captions(captions) {
+    this.#options.captions = captions;
+    this.sports?.update();
+  }
+
+  /** The chosen camera: one of the stream's angles, or null for the stream itself. */
+  get angle() {
+    return this.#options.angle || null;
+  }
+
+  set angle(angle) {
+    this.#options.angle = angle;
+    this.sports?.update();
+  }
+
+  /**
+   * Shows a moment again, while live goes on in a corner. Resolves with whether it has begun.
+   * @param {ReplayOptions} [options] by default the last ten seconds
+   */
+  async replay(options) {
+    return (await this.#loadSports()).replay.start(options);
+  }
+
+  async #loadSports() {
+    const { Sports } = await import('./sports.js');
+    this.sports ??= new Sports(this, KIT, this.#feed, {
+      status: this.#status,
+      token: this.#token,
+      options: this.#options,
+    });
+    this.sports.update();
+    return this.sports;
+  }
+
   /** The stream's clock, in milliseconds since 1970. */
   get time() {
     return this.#status.time();
@@ -273,7 +332,12 @@ export class Player extends PlayerBase {
     this.#timeshift.moveTo(wanted);
     const { position } = this.#timeshift;
     if (this.live) this.#isHeld = false;
-    if (!(wasLive && this.live) && (position === null || !this.#engine?.seek?.(position))) this.#choice.abort();
+    this.sports?.replay.end();
+    if (!(wasLive && this.live)) {
+      const isBuffered = position !== null && this.#engine?.seek?.(position);
+      this.#feed.restart(isBuffered ? this.#feed.history : []);
+      if (!isBuffered) this.#choice.abort();
+    }
     if (this.state === 'ended' && this.recorded) this.#resume();
     if (this.state === 'paused' && !this.#isHeld) this.play();
     this.#emitTime();
@@ -281,6 +345,7 @@ export class Player extends PlayerBase {
 
   /** Returns to live, by the protocol that played before. */
   goLive() {
+    this.sports?.replay.end();
     if (!this.recorded) this.seek(Infinity);
   }
 
@@ -327,6 +392,7 @@ export class Player extends PlayerBase {
     this.#end();
     this.#dropPreload();
     this.#hold.drop();
+    this.#feed.clear();
     this.#mediaTime = this.#timeshift.position = null;
     this.#setState('idle');
   }
@@ -351,6 +417,7 @@ export class Player extends PlayerBase {
     this.#timeshift.liveFrameAt = Infinity;
     this.#isHeld = false;
     this.#noticed.clear();
+    this.#feed.restart();
     this.#interstitials = null;
   }
 
@@ -415,6 +482,10 @@ export class Player extends PlayerBase {
       resume: () => (this.#isHeld ? undefined : this.#resume()),
       maxHeight: () => this.#maxHeight(),
       cmcd: (keys) => this.#cmcd(keys),
+      onEvents: (events) => {
+        this.#feed.add(events);
+        if (!this.sports && events.some(isText)) this.#loadSports().catch(console.warn);
+      },
     };
     if (!this.live) return this.#timeshift.newEngine(context);
     if (!Class) throw new PlayerError('unsupported', `it lacks ${options.protocol === 'webrtc' ? 'WebRTC' : 'HLS'}`);
@@ -482,6 +553,9 @@ export class Player extends PlayerBase {
     this.#emitTime();
     this.#showSlate();
     this.#emitLanguage();
+    const { angles, captions } = this.#status.sports;
+    if (angles?.length || captions?.languages?.length || captions?.channels?.length)
+      this.#loadSports().catch(console.warn);
     if (!this.#status.hasAds || this.recorded || this.#interstitials) return;
     this.#interstitials = new Interstitials(this, (detail) => this.#emit('ad', detail));
     this.#interstitials.follow(stream, signal);
@@ -544,6 +618,7 @@ export class Player extends PlayerBase {
       return;
     }
     this.#tally.noteNoStream();
+    this.#feed.restart();
     // Its recording ends too.
     if (this.#status.recordedFrom && this.#tally.hasStarted) this.#status.refresh();
     if (!this.#tally.hasStarted && error.code === 'not-live') this.#fail(error, 'waiting');
@@ -572,6 +647,10 @@ export class Player extends PlayerBase {
       if (captured === undefined) return;
       this.#mediaTime = captured;
       this.#notePosition(captured);
+      if (captured && !video.seeking) {
+        this.#feed.advance(captured);
+        this.sports?.onFrame(captured, frame.expectedDisplayTime);
+      }
       if (captured !== null && !this.#engine?.seek)
         this.#latencies.push(this.#status.time(frame.expectedDisplayTime) - captured);
       // The first frame's callback may fire just before the element shows it.
@@ -667,6 +746,10 @@ export class Player extends PlayerBase {
       this.state === 'playing' && mediaTime !== this.#mediaTime && mediaTime ? this.time - mediaTime : null;
     const latency = this.live ? (sorted[sorted.length >> 1] ?? unseen) : null;
     if (!this.video.ended) this.#notePosition(engine.seek && engine.captureTime(null));
+    if (this.state === 'playing' && sorted.length === 0) {
+      const byClock = this.time - (this.#status.targetMs ?? 0) - (mediaTime ? STILL_VIDEO_MS : 0);
+      if (!this.video.seeking) this.#feed.advance(Math.max(mediaTime ?? 0, engine.name === 'webrtc' ? byClock : 0));
+    }
     const { stats, state } = await engine.measure(latency);
     if (engine !== this.#engine) return;
     this.#mediaStats = stats;

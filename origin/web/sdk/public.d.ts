@@ -10,6 +10,7 @@ export type { PublisherTexts } from './publisher-controls.js';
 export type { PublisherErrorCode } from './publisher-errors.js';
 export type {
   Encoding,
+  EventReceipt,
   Limitation,
   PublisherEvents,
   PublisherOptions,
@@ -20,6 +21,8 @@ export type { PlayerTexts } from './texts.js';
 export type {
   Ad,
   BidSource,
+  CaptionTrack,
+  DataEvent,
   LicenceServer,
   Lot,
   MediaStats,
@@ -29,11 +32,13 @@ export type {
   PlayerStats,
   Quality,
   Receipt,
+  ReplayOptions,
   Retraction,
   RoomEvents,
   RoomMessage,
   RoomOptions,
   RoomState,
+  RunningReplay,
   Sale,
   Standing,
   TimeRange,

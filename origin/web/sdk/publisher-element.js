@@ -130,6 +130,15 @@ export class HeadwaterPublisher extends PublisherElementBase {
     return this.publisher.replaceTrack(track);
   }
 
+  /**
+   * @param {string} track
+   * @param {unknown} data any JSON up to 8 KiB
+   * @param {import('./publisher-types.js').EventOptions} [options]
+   */
+  sendEvent(track, data, options) {
+    return this.publisher.sendEvent(track, data, options);
+  }
+
   connectedCallback() {
     adoptProperties(this, PUBLISHER_SETTERS);
     if (this.#connected) return;

@@ -28,6 +28,8 @@ export const PUBLISHER_MESSAGES = {
   'taken-over': 'Someone else has taken the stream over.',
   kicked: 'An operator has ended this session.',
   refused: 'The server has refused this stream.',
+  'event-refused': 'The event was not sent.',
+  'no-answer': 'The server has not answered, so the event may or may not have been sent.',
   unreachable: 'The server cannot be reached. Retrying',
   'media-unreachable': 'The server answers, but no media gets through to its WebRTC port. Retrying',
   'turn-failed': 'The server answers, but no media gets through, and its TURN server does not work. Retrying',

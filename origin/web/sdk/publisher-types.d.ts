@@ -70,3 +70,18 @@ export interface PublisherEvents {
   /** The tracks, their muting or the `problems` have changed. */
   media: { stream: MediaStream; problems: PublisherError[] };
 }
+
+export interface EventOptions {
+  /** Whether viewers who join later get it too, until the track's next state. */
+  state?: boolean;
+  /** A capture time; by default the next frame. */
+  at?: number | Date | string;
+}
+
+export interface EventReceipt {
+  id: number;
+  /** Milliseconds since 1970. */
+  at: number;
+  /** Whether its frame had already gone out. */
+  late: boolean;
+}

@@ -219,6 +219,18 @@ export class Publisher extends PublisherBase {
     await this.#reconnection?.followCapture();
   }
 
+  /**
+   * Attaches an event to the video. Rejects if the node refuses it.
+   * @param {string} track
+   * @param {unknown} data any JSON up to 8 KiB
+   * @param {import('./publisher-types.js').EventOptions} [options]
+   */
+  async sendEvent(track, data, { state, at } = {}) {
+    const uplink = this.#reconnection?.uplink;
+    if (!uplink) throw new PublisherError('event-refused', 'the publisher is not live');
+    return uplink.events.send({ track, data, state, at });
+  }
+
   /** Publishes until `stop`. Resolves once it is live. Rejects if it fails before, or with an `AbortError` if it is stopped. */
   start() {
     if (this.#run) return this.#run.started;

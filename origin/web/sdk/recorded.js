@@ -1,7 +1,7 @@
 // Plays an archive through Media Source Extensions, from a capture time on. Gaps in it are left out.
 import { TrackBuffer, mediaSourceClass, mimeTypeOf, openMediaSource, rangesOf } from './buffer.js';
 import { PlayerError } from './errors.js';
-import { readInit } from './fmp4.js';
+import { readEvents, readInit } from './fmp4.js';
 import { inLanguage } from './language.js';
 import { Licences } from './licences.js';
 import { UNAVAILABLE, hasStatus, messageOf } from './request.js';
@@ -256,6 +256,7 @@ export class RecordedEngine {
         this.#timeline.add(decodedAt + this.#offset, segment.wall);
         this.#end = decodedAt + this.#offset + segment.durationMs / 1000;
       }
+      this.#context.onEvents(readEvents(files[at], (time) => this.#timeline.wallOf(time + this.#offset)));
       await buffer.append(files[at], signal, this.#offset);
     }
     this.#place();

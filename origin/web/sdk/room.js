@@ -4,11 +4,13 @@ import { PlayerError } from './errors.js';
 import { RoomLink } from './room-link.js';
 
 /** @import { Emitter, Receipt, RoomEvents, RoomMessage, RoomOptions, RoomState, TokenSource } from './types.js' */
+/** @import { ReplayOptions } from './types.js' */
 
 export { PlayerError };
 
 /** Kinds that do not wait for the video: bidders need the current price. */
 const IMMEDIATE = ['lot', 'bid', 'sale', 'standing', 'retraction', 'book', 'paddle-taken', 'slow-mode'];
+const STALE_REPLAY_MS = 3000;
 
 const RoomBase = /** @type {new () => Emitter<RoomEvents>} */ (EventTarget);
 
@@ -165,6 +167,15 @@ export class Room extends RoomBase {
 
   /** @param {RoomMessage} message */
   #show(message) {
+    const { player, replays = true } = this.#options;
+    // The room's history has old ones.
+    if (
+      message.kind === 'replay' &&
+      replays &&
+      player?.state === 'playing' &&
+      message.time > (player.mediaTime ?? 0) - STALE_REPLAY_MS
+    )
+      player.replay?.(/** @type {ReplayOptions} */ (message));
     this.#emit(message.kind, message);
     this.#emit('message', message);
   }

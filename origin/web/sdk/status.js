@@ -35,6 +35,8 @@ export class StreamStatus {
    * @type {string[]}
    */
   languages = [];
+  /** @type {Pick<PageStatus, 'angles' | 'captions'>} */
+  sports = {};
   /**
    * When the running recording began.
    * @type {number | null}
@@ -130,6 +132,7 @@ export class StreamStatus {
         this.#sample(Date.parse(status.time), sentAt, performance.now());
         this.#nodeTargetMs = status.target_latency_ms ?? null;
         [this.hasVideo, this.hasAds, this.slate] = [status.has_video, status.has_ads, status.slate ?? null];
+        this.sports = status;
         this.wantsStandby = status.standby ?? false;
         this.languages = status.languages ?? [];
         this.recordedFrom = Date.parse(status.recorded_from ?? '') || null;

@@ -4,6 +4,7 @@
 // Then it is 404, and the playlist says where to go on. A link that is too long for parts gets whole segments.
 import { StreamChanged } from './buffer.js';
 import { PlayerError } from './errors.js';
+import { readEvents } from './fmp4.js';
 import { canStartAt, isBefore, segmentAt } from './playlist.js';
 import { UNAVAILABLE, hasStatus } from './request.js';
 import { Timeline } from './timeline.js';
@@ -12,6 +13,7 @@ import { backOff, firstOf, pause } from './waiting.js';
 /** @import { TrackBuffer } from './buffer.js' */
 /** @import { Downloads } from './downloads.js' */
 /** @import { Playlist, Position, Rendition, Segment } from './playlist.js' */
+/** @import { EngineContext } from './types.js' */
 
 /**
  * @typedef {object} TrackOwner
@@ -20,6 +22,7 @@ import { backOff, firstOf, pause } from './waiting.js';
  * @property {(playlist: Playlist) => void} onJump the track starts anew at the live edge
  * @property {(wall: number | null) => void} onMedia with its capture time, if it came from the live edge
  * @property {(playlist: Playlist) => void} onPlaylist
+ * @property {EngineContext['onEvents']} onEvents
  */
 
 /** Requests in flight per track. Browsers open six HTTP/1.1 connections to a host. */
@@ -258,6 +261,7 @@ export class Track {
     if (this.#position.part > 0) this.#requestAhead();
     if (part === 0 && segment && !this.timeline.add(decodedAt, segment.wall)) throw new StreamChanged();
     if (index === 0 && isLive) this.#refresh(beginsNext ? seq + 1 : seq, decodedAt);
+    this.#owner.onEvents(readEvents(bytes, (time) => this.timeline.wallOf(time)));
     await this.#buffer.append(bytes, this.#signal);
     this.hasBacklog ||= !isBefore(this.#position, this.#backlogEnd);
     this.#owner.onMedia(isLive ? this.timeline.wallOf(decodedAt) : null);

@@ -1,6 +1,7 @@
 // Types of the library's JSDoc. This file is not served.
 import type { PlayerError } from './errors.js';
 import type { Hold } from './hold.js';
+import type { KIT } from './kit.js';
 import type { Route } from './route.js';
 import type { StreamStatus } from './status.js';
 import type { Token } from './token.js';
@@ -55,6 +56,10 @@ export interface PageStatus {
   has_video: boolean;
   /** Those of the audio tracks, the default first. */
   languages?: string[];
+  /** Those from the API, and those in the video. */
+  captions?: { languages?: string[]; channels?: CaptionTrack[] };
+  /** The streams that show the same scene, this one among them. */
+  angles?: string[];
   /** The start of the running recording. */
   recorded_from?: string | null;
   /** Until the request's token expires. */
@@ -93,6 +98,52 @@ export interface AdBreak {
   ads: Ad[];
 }
 
+export interface CaptionTrack {
+  /** A language, or a channel such as `CC1` or `SERVICE1`. */
+  id: string;
+  language?: string | null;
+}
+
+export interface DataEvent {
+  id: number;
+  track: string;
+  /** The JSON value, or for ID3 and KLV a `Uint8Array`. Null when a track's state is gone. */
+  data: any;
+  /** A capture time, in milliseconds since 1970. */
+  at: number;
+}
+
+/** An event as the node sends it. */
+export interface EventMessage extends DataEvent {
+  /** The capture time of its frame. */
+  due: number;
+  format?: 'id3' | 'klv' | 'caption' | 'screen';
+  state?: boolean;
+  duration?: number;
+}
+
+export interface ReplayOptions {
+  /** A capture time; by default ten seconds before `to`. */
+  from?: number | Date | string;
+  /** By default the frame on screen. */
+  to?: number | Date | string;
+  /** By default the camera on screen. */
+  angle?: string | null;
+  /** From 0.1 to 2. */
+  rate?: number;
+}
+
+export interface RunningReplay {
+  from: number;
+  to: number;
+  angle: string;
+  rate: number;
+  /** The element that shows it. */
+  video: HTMLVideoElement;
+}
+
+export type Kit = typeof KIT;
+
 export interface LicenceServer {
   url?: string;
   headers?: Record<string, string>;
@@ -106,6 +157,10 @@ export interface PlayerOptions {
   token?: TokenSource;
   /** The audio language, such as `de`; by default the stream's first. */
   language?: string | null;
+  /** A language, a channel such as `CC1`, or empty for the first; by default `off`. */
+  captions?: string | null;
+  /** One of the stream's angles. */
+  angle?: string | null;
   /** How many milliseconds a viewer may go back in a stream that is recorded; by default two hours. */
   dvr?: number | null;
   protocol?: 'auto' | 'webrtc' | 'http';
@@ -185,6 +240,16 @@ export interface PlayerEvents {
   time: { position: number | null; seekable: TimeRange | null; live: boolean };
   language: { language: string | null; languages: string[] };
   error: PlayerError;
+  /** Once, with its frame. */
+  data: DataEvent;
+  /** `captions` is the track that is shown, and `text` what it says now. */
+  captions: { captions: string | null; tracks: CaptionTrack[]; text: string };
+  /** The camera on screen, and the element that shows it. */
+  angle: { angle: string; angles: string[]; video: HTMLVideoElement };
+  /** Null at its end. */
+  replay: { replay: RunningReplay | null };
+  /** Like `data`, with a replay's frame. */
+  'replay-data': DataEvent;
   ad: { event: string; id: string; ad: Ad };
   report: PlayerStats & { cmcd: string };
 }
@@ -208,6 +273,7 @@ export interface EngineContext {
   /** The highest resolution that the viewer wants. */
   maxHeight(): number;
   cmcd(keys: Record<string, string | number>): string;
+  onEvents(events: EventMessage[]): void;
 }
 
 export interface Measurement {
@@ -241,7 +307,9 @@ export interface RoomOptions {
   name?: string | null;
   servers?: string[];
   /** A `Player` or `<headwater-player>` whose video the messages wait for. */
-  player?: EventTarget & { state: PlayerState; mediaTime: number | null };
+  player?: EventTarget & { state: PlayerState; mediaTime: number | null; replay?(options: ReplayOptions): unknown };
+  /** Whether that player shows the director's replays; by default it does. */
+  replays?: boolean;
   /** The kinds that do not wait; by default `lot`, `bid`, `sale`, `standing`, `retraction`, `book` and `slow-mode`. */
   immediate?: string[];
 }

@@ -1,6 +1,7 @@
 // One WHIP session: its senders, and the watch for its end.
 import { KINDS } from './capture.js';
 import { AUDIO_PROFILES, VIDEO_CODECS, codecsFor, sendableCodecs, videoEncodings } from './encodings.js';
+import { EventSender } from './event-sender.js';
 import { PublisherError } from './publisher-errors.js';
 import { messageOf } from './request.js';
 import { PROBE_MS, lives } from './servers.js';
@@ -24,6 +25,7 @@ const NETWORK_CHANGE_MS = 10_000;
 export class Uplink {
   pc = new RTCPeerConnection({ bundlePolicy: 'max-bundle' });
   session = new Session(this.pc);
+  events = new EventSender(this.pc);
   /** @type {Partial<Record<Kind, RTCRtpSender>>} */
   #senders = {};
   #encoding;

@@ -94,7 +94,8 @@ export class WebRtcEngine {
    * @param {{wait?: boolean, standby?: boolean}} mode whether the node waits for the stream to start, or holds it back
    */
   async #open(connection, server, signal, { wait = false, standby = false } = {}) {
-    const { stream, token, options, status } = this.#context;
+    const { stream, token, options, status, onEvents } = this.#context;
+    connection.events.onmessage = ({ data }) => onEvents([JSON.parse(data)]);
     const { language, targetLatency } = options;
     const query = {
       token: token.value,

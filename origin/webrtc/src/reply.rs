@@ -45,6 +45,10 @@ pub(crate) fn options(
         (ACCESS_CONTROL_ALLOW_METHODS, methods),
         (ACCESS_CONTROL_ALLOW_HEADERS, "Authorization, Content-Type, If-Match"),
         (ACCESS_CONTROL_MAX_AGE, PREFLIGHT_AGE),
+        (
+            HeaderName::from_static(headwater_whip::events::CHANNEL_HEADER),
+            headwater_media::event::CHANNEL_LABEL,
+        ),
     ];
     (StatusCode::OK, headers, accept.map(|accept| [accept]), ()).into_response()
 }

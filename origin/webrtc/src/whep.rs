@@ -72,7 +72,7 @@ pub(crate) async fn play(
     let wait = Duration::from_secs(wait.unwrap_or(0).into()).min(WAIT_MAX);
     let target: Option<u32> =
         params::number(&request.parts, "target_latency_ms", "a whole number of milliseconds")?;
-    let configured = || context.config().target_latency(stream);
+    let configured = || context.target_latency(stream);
     let target = target.map(|ms| Duration::from_millis(ms.into())).or_else(configured);
     let language = params::query(&request.parts, "language").and_then(|tag| Language::parse(&tag));
     let mut found = context.streams.find(stream);

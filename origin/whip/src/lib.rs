@@ -1,6 +1,8 @@
 //! WHIP ingest: passes a session's frames from the SFU's threads to its [`Publisher`]. Frames are
 //! timed by their capture times, which are aligned across tracks. Signalling is not here.
 
+#[doc(hidden)]
+pub mod events;
 mod metric_help;
 mod parser;
 mod sdp;
@@ -13,6 +15,7 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use headwater_live::clock::Clock;
+use headwater_live::events::{EventRefusal, When};
 use headwater_live::ingest::{Publisher, PushError, RawFrame, TrackId};
 use headwater_live::sessions::SessionHandle;
 use headwater_media::codec::{CodecError, FrameStamp};
@@ -144,6 +147,19 @@ impl WhipSink {
         }
     }
 
+    /// Takes an event as a WHEP source sends it to its viewers.
+    #[doc(hidden)]
+    pub fn event_of_source(&self, message: &[u8]) {
+        let State::Live(live) = &*self.state.lock() else { return };
+        match serde_json::from_slice(message).map(|message| events::content_of(&message)) {
+            Ok(Some(content)) => live.publisher.event(content, When::NextFrame, self.clock.now()),
+            Ok(None) => {}
+            Err(_) => {
+                live.publisher.warn("source_event", "the source sends an event that cannot be read")
+            }
+        }
+    }
+
     /// Waits for a frame to arrive before the stream is claimed.
     pub async fn first_frame(&self) {
         self.arrived.notified().await;
@@ -171,6 +187,24 @@ impl PublisherSink for WhipSink {
                 live.publisher.wants_keyframe(self.clock.at(now)) || needs_keyframe
             }
             State::Answering(_) | State::Closed => false,
+        }
+    }
+
+    fn event(&mut self, message: &[u8]) -> Option<Vec<u8>> {
+        events::answer(events::read(message).and_then(
+            |(content, when)| match &*self.state.lock() {
+                State::Live(live) => live.publisher.try_event(content, when, self.clock.now()),
+                State::Answering(_) | State::Closed => Err(EventRefusal::NotLive),
+            },
+        ))
+    }
+
+    fn encoder_clock(&mut self, capture: WallTime, by_encoder: WallTime) {
+        if let State::Live(live) = &*self.state.lock() {
+            live.publisher.note_encoder_clock(
+                MediaTime::new(capture.micros(), ClockRate::MICROS),
+                by_encoder,
+            );
         }
     }
 

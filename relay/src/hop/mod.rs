@@ -362,7 +362,7 @@ impl Hop {
         group: GroupSeq,
         from: u32,
     ) -> Result<FetchedGroup, FetchError> {
-        self.request_group(stream, track, (group, from), false).await
+        Ok(self.request_group(stream, track, (group, from), false).await?.0)
     }
 
     /// Fetches a group's header and its first frame, if it has one.
@@ -375,16 +375,16 @@ impl Hop {
         track: TrackName,
         group: GroupSeq,
     ) -> Result<FetchedGroup, FetchError> {
-        self.request_group(stream, track, (group, 0), true).await
+        Ok(self.request_group(stream, track, (group, 0), true).await?.0)
     }
 
-    async fn request_group(
+    pub(crate) async fn request_group(
         &self,
         stream: StreamName,
         track: TrackName,
         (group, from): (GroupSeq, u32),
         first_only: bool,
-    ) -> Result<FetchedGroup, FetchError> {
+    ) -> Result<read::Fetched, FetchError> {
         let _permit = self.shared.fetches.acquire().await.map_err(|_| FetchError::Broken)?;
         let (sender, answer) = oneshot::channel();
         let reply = FetchReply { first_only, answer: sender };

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use headwater_media::event::Events;
 use parking_lot::Mutex;
 use quinn::{ReadError, RecvStream, VarInt};
 use tokio::sync::oneshot;
@@ -28,8 +29,11 @@ pub(super) struct ActiveSubscription {
 pub(crate) struct FetchReply {
     /// Only the first frame is wanted.
     pub(super) first_only: bool,
-    pub(super) answer: oneshot::Sender<Result<FetchedGroup, FetchError>>,
+    pub(super) answer: oneshot::Sender<Result<Fetched, FetchError>>,
 }
+
+/// A group, and the events of each of its frames.
+pub(crate) type Fetched = (FetchedGroup, Vec<Events>);
 
 /// State shared by the readers of a hop: its open requests by id, and when data last arrived.
 pub(super) struct ReadContext {
@@ -210,7 +214,7 @@ async fn take_frames(
                 subscription.pulled.flow.came(bytes);
                 let capture = frame.capture;
                 let mut intake = intake.lock();
-                intake.frame(ticket, frame)?;
+                intake.frame_with(ticket, (frame, reader.decoder.take_events()))?;
                 let clock = intake.clock_micros();
                 drop(intake);
                 if let Some(clock) = clock {
@@ -274,7 +278,8 @@ async fn receive_fetched(
     mut reader: Reader<'_>,
     head: GroupHead,
     first_only: bool,
-) -> Result<FetchedGroup, FetchError> {
+) -> Result<Fetched, FetchError> {
+    let mut events = Vec::new();
     let GroupHead { header, first_frame, .. } = head;
     let mut group = FetchedGroup { header, first_frame, frames: Vec::new(), final_len: None };
     let (mut bytes, bytes_max) = (0usize, reader.context.options.limits.track_bytes);
@@ -283,17 +288,18 @@ async fn receive_fetched(
             Ok(GroupEvent::Frame(frame)) if bytes <= bytes_max => {
                 // An empty frame counts too.
                 bytes = bytes.saturating_add(frame.payload.len().max(FRAME_COST_BYTES));
+                bytes = bytes.saturating_add(events.push_mut(reader.decoder.take_events()).cost());
                 group.frames.push(frame);
                 if first_only {
                     reader.refuse(stream_code::NOT_WANTED);
-                    return Ok(group);
+                    return Ok((group, events));
                 }
             }
             Ok(GroupEvent::End(frames)) => {
                 group.final_len = Some(frames);
-                return Ok(group);
+                return Ok((group, events));
             }
-            Err(Stop::Finished) => return Ok(group),
+            Err(Stop::Finished) => return Ok((group, events)),
             Ok(_) | Err(_) => {
                 reader.refuse(stream_code::MALFORMED);
                 return Err(FetchError::Broken);

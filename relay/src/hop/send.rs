@@ -14,8 +14,8 @@ use super::priority_gate::PriorityGate;
 use crate::drop_policy::{self, Lateness};
 use crate::parent::Terms;
 use crate::wire::{
-    FRAME_HEAD_BYTES_MAX, FrameCoder, GroupHead, Message, StreamKind, encode_group_end,
-    encode_group_head, stream_code,
+    FRAME_HEAD_BYTES_MAX, FrameCoder, GroupHead, Message, StreamKind, encode_events,
+    encode_group_end, encode_group_head, stream_code,
 };
 
 /// Sends one track to one child.
@@ -100,8 +100,10 @@ impl TrackSender {
                     orders += 1;
                 }
                 Item::Frame(at) => {
-                    let (Some(out), Some(frame)) = (&mut current, at.frame()) else { continue };
+                    let (Some(out), Some(slot)) = (&mut current, at.slot()) else { continue };
+                    let frame = slot.frame();
                     let mut head = BytesMut::with_capacity(FRAME_HEAD_BYTES_MAX);
+                    encode_events(slot.events(), &mut head);
                     out.coder.encode(frame, &mut head);
                     let chunks = [head.freeze(), frame.payload.clone()];
                     match self.write(out, chunks, (&at.group, at.index), &mut cursor).await {

@@ -21,8 +21,8 @@ use crate::parent::{
 use crate::route::StreamPath;
 use crate::wire::{
     FRAME_HEAD_BYTES_MAX, FrameCoder, GroupHead, Message, Position, Received, RefusalCode, StartAt,
-    StreamKind, TRACKS_MAX, TrackEntry, Trailer, encode_group_end, encode_group_head,
-    encode_with_trailer,
+    StreamKind, TRACKS_MAX, TrackEntry, Trailer, encode_events, encode_group_end,
+    encode_group_head, encode_with_trailer,
 };
 
 /// The tracks of a subscription by id.
@@ -298,8 +298,10 @@ async fn send_group(
     let _ = stream.set_priority(-1);
     let lost = |_| Refusal::new(RefusalCode::GoingAway);
     stream.write_chunk(head).await.map_err(lost)?;
-    for frame in (request.frame..len).filter_map(|index| group.frame(index)) {
+    for slot in (request.frame..len).filter_map(|index| group.slot(index)) {
+        let frame = slot.frame();
         let mut head = BytesMut::with_capacity(FRAME_HEAD_BYTES_MAX);
+        encode_events(slot.events(), &mut head);
         coder.encode(frame, &mut head);
         let mut chunks = [head.freeze(), frame.payload.clone()];
         stream.write_all_chunks(&mut chunks).await.map_err(lost)?;

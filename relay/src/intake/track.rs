@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use headwater_media::event::Events;
 use headwater_media::{
     Epoch, Frame, GroupHeader, GroupSeq, MediaKind, TrackConfig, TrackName, TrackWriter,
 };
@@ -173,7 +174,7 @@ impl LocalTrack {
         &mut self,
         seq: GroupSeq,
         index: u32,
-        frame: Frame,
+        (frame, events): (Frame, Events),
     ) -> Result<(), RefuseReason> {
         let writer = self.writer.as_mut().ok_or(RefuseReason::Old)?;
         let Some(open) = writer.current().filter(|open| open.seq() == seq) else {
@@ -187,7 +188,7 @@ impl LocalTrack {
         if index > len {
             return Err(RefuseReason::Gap);
         }
-        if let Err(error) = writer.append(frame) {
+        if let Err(error) = writer.append_with(frame, events, None) {
             tracing::warn!(track = %self.name, group = %seq, %error,
                 "the bus rejected a frame: the rest of its group is dropped");
             self.abort_group(seq);

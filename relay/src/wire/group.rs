@@ -6,12 +6,14 @@
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use headwater_media::event::{self, Events};
 use headwater_media::{
     ClockRate, DiscontinuitySeq, Epoch, Frame, GroupHeader, GroupSeq, MediaDuration, MediaTime,
     WallTime,
 };
 
 use super::config::{put_config, read_config};
+use super::events::{EVENTS, read_events};
 use super::input::{put_bytes, put_option};
 use super::{
     CONFIG_BYTES_MAX, FRAME_HEAD_BYTES_MAX, GROUP_HEAD_BYTES_MAX, Input, WireError, put_uint,
@@ -235,6 +237,9 @@ impl FrameCoder {
         if flags == GROUP_END {
             return Ok(Head::End(input.small("final frame count")?));
         }
+        if flags == EVENTS {
+            return Ok(Head::Events);
+        }
         if flags & !FRAME_KNOWN != 0 {
             return Err(WireError::Invalid { what: "frame flags", value: flags.into() });
         }
@@ -282,6 +287,7 @@ struct FrameHead {
 
 enum Head {
     Frame(FrameHead),
+    Events,
     End(u32),
 }
 
@@ -309,6 +315,7 @@ const PAYLOAD_TRUSTED_BYTES: usize = 1 << 20;
 enum State {
     Head,
     Frames(FrameCoder),
+    Events(FrameCoder),
     Payload(FrameCoder, FrameHead, Vec<u8>),
     Ended,
 }
@@ -322,13 +329,28 @@ pub struct GroupDecoder {
     /// A head that started in an earlier chunk.
     partial_head: Vec<u8>,
     frame_bytes: usize,
+    events: Events,
+    /// Events have come, and the head of their frame has not.
+    awaits_frame: bool,
 }
 
 impl GroupDecoder {
     /// For a stream with frames of at most `frame_bytes` bytes (`[limits] frame_bytes`).
     #[must_use]
     pub fn new(frame_bytes: usize) -> Self {
-        Self { state: State::Head, chunk: Bytes::new(), partial_head: Vec::new(), frame_bytes }
+        Self {
+            state: State::Head,
+            chunk: Bytes::new(),
+            partial_head: Vec::new(),
+            frame_bytes,
+            events: Events::default(),
+            awaits_frame: false,
+        }
+    }
+
+    /// The events of the frame that [`Self::poll`] has just returned.
+    pub(crate) fn take_events(&mut self) -> Events {
+        std::mem::take(&mut self.events)
     }
 
     /// Takes the next bytes. All events of the previous chunk must have been polled.
@@ -358,12 +380,28 @@ impl GroupDecoder {
                         self.state = State::Ended;
                         Ok(Some(GroupEvent::End(frames)))
                     }
+                    Some(Head::Events) if self.awaits_frame => {
+                        Err(WireError::Text("frame after events"))
+                    }
+                    Some(Head::Events) => {
+                        self.state = State::Events(coder);
+                        self.poll()
+                    }
                     Some(Head::Frame(head)) => {
+                        self.awaits_frame = false;
                         let capacity = head.size.min(PAYLOAD_TRUSTED_BYTES);
                         self.state = State::Payload(coder, head, Vec::with_capacity(capacity));
                         self.poll()
                     }
                 }
+            }
+            State::Events(coder) => {
+                let coder = coder.clone();
+                let Some(events) = self.take(read_events, event::FRAME_BYTES_MAX + 4)? else {
+                    return Ok(None);
+                };
+                (self.state, self.events, self.awaits_frame) = (State::Frames(coder), events, true);
+                self.poll()
             }
             State::Payload(coder, head, payload) => {
                 let missing = head.size - payload.len();

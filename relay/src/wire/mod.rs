@@ -4,6 +4,7 @@
 
 mod config;
 mod control;
+mod events;
 mod group;
 mod input;
 mod labels;
@@ -16,6 +17,7 @@ pub use control::{
 pub(crate) use control::{
     Received, Trailer, decode_received, encode_rendition_request, encode_with_trailer,
 };
+pub(crate) use events::encode_events;
 pub use group::{
     FrameCoder, GroupDecoder, GroupEvent, GroupHead, StreamKind, encode_group_end,
     encode_group_head,

@@ -139,6 +139,40 @@ fn a_group_round_trips_in_pieces_of_any_size() {
 }
 
 #[test]
+fn events_come_once_before_their_frame_in_pieces_of_any_size() {
+    use headwater_media::event::{Content, Event};
+    let broadcast = broadcast("x");
+    let mut publisher = TestPublisher::video(&broadcast);
+    publisher.group(4, true);
+    publisher.frames(1);
+    let group = publisher.track().newest().unwrap();
+    let head = GroupHead {
+        kind: StreamKind::Fetch { id: 1 },
+        header: group.header().clone(),
+        first_frame: 0,
+    };
+    let content = Content::caption("de", &"Tor! ".repeat(400));
+    let events = [Event { id: 7, at: WallTime(9), due: -3, is_repeat: true, content }];
+    let encode = |times| {
+        let mut out = BytesMut::from(&encode_group_head(&head).unwrap()[..]);
+        (0..times).for_each(|_| encode_events(&events, &mut out));
+        FrameCoder::new(group.header()).encode(group.frame(0).unwrap(), &mut out);
+        out.extend_from_slice(&group.frame(0).unwrap().payload);
+        out.freeze()
+    };
+    for piece in [1, 50, 1_200, 100_000] {
+        let mut decoder = GroupDecoder::new(1 << 20);
+        for chunk in encode(1).chunks(piece) {
+            decoder.feed(Bytes::copy_from_slice(chunk));
+            while decoder.poll().unwrap().is_some() {}
+        }
+        assert_eq!(decoder.take_events()[..], events);
+        assert_eq!(decode(&encode(1), piece).unwrap().len(), 2);
+        assert!(decode(&encode(2), piece).is_err());
+    }
+}
+
+#[test]
 fn a_regular_frame_has_a_head_of_a_few_bytes() {
     let codec = opus();
     let header = GroupHeader { config: Arc::new(codec.clone()), ..header(codec.codec, codec.rate) };

@@ -36,13 +36,23 @@ pub(crate) fn take() -> Option<SrtpKeys> {
 /// str0m's crypto provider, wrapped so that handshakes store their keys for [`take`].
 pub(crate) fn provider() -> CryptoProvider {
     static PROVIDER: OnceLock<KeyCapture> = OnceLock::new();
+    wrapped(&PROVIDER, OF_VIEWER)
+}
+
+/// The same for a publisher, who may send events.
+pub(crate) fn publisher_provider() -> CryptoProvider {
+    static PROVIDER: OnceLock<KeyCapture> = OnceLock::new();
+    wrapped(&PROVIDER, OF_PUBLISHER)
+}
+
+fn wrapped(cell: &'static OnceLock<KeyCapture>, limit: DataLimit) -> CryptoProvider {
     let own = from_feature_flags();
-    let dtls_provider = PROVIDER.get_or_init(|| KeyCapture(own.dtls_provider));
+    let dtls_provider = cell.get_or_init(|| KeyCapture(own.dtls_provider, limit));
     CryptoProvider { dtls_provider, ..own }
 }
 
 #[derive(Debug)]
-struct KeyCapture(&'static dyn DtlsProvider);
+struct KeyCapture(&'static dyn DtlsProvider, DataLimit);
 
 impl DtlsProvider for KeyCapture {
     fn generate_certificate(&self) -> Option<DtlsCert> {
@@ -57,7 +67,7 @@ impl DtlsProvider for KeyCapture {
         mtu: Option<usize>,
     ) -> Result<Box<dyn DtlsInstance>, str0m::crypto::CryptoError> {
         let dtls = self.0.new_dtls(certificate, now, version, mtu)?;
-        Ok(Box::new(Connection::new(dtls, now, certificate.clone())))
+        Ok(Box::new(Connection::new(dtls, now, certificate.clone(), self.1)))
     }
 
     fn is_test(&self) -> bool {
@@ -65,11 +75,19 @@ impl DtlsProvider for KeyCapture {
     }
 }
 
-/// Token bucket for incoming data channel traffic: burst size, and refill per second. Enough to
-/// open a few channels and keep them alive, which some clients need to consider themselves
-/// connected. We do not use them, and str0m has no limit on its work for them.
-const DATA_BURST_BYTES: u64 = 16 << 10;
-const DATA_BYTES_PER_SECOND: u64 = 100;
+/// Token bucket for incoming data channel traffic, since str0m has no limit on its work for that.
+#[derive(Clone, Copy, Debug)]
+struct DataLimit {
+    burst_bytes: u64,
+    bytes_per_second: u64,
+}
+
+/// Enough to open a few channels and keep them alive.
+const OF_VIEWER: DataLimit = DataLimit { burst_bytes: 16 << 10, bytes_per_second: 100 };
+/// Above any `[events] bitrate`, so that a publisher gets a refusal and not packet loss.
+const OF_PUBLISHER: DataLimit = DataLimit { burst_bytes: 2 << 20, bytes_per_second: 512 << 10 };
+/// What the peer may send in answer to each packet with a message: a SACK with some gaps.
+const ACKNOWLEDGEMENT_BYTES: u64 = 96;
 
 /// Maximum SCTP streams per peer, two per data channel. str0m polls all of them constantly.
 const STREAMS_MAX: usize = 16;
@@ -80,22 +98,29 @@ struct Connection {
     /// Our certificate, kept until the first packet decides whether the RSA fallback is needed.
     certificate: Option<DtlsCert>,
     now: Instant,
+    limit: DataLimit,
     /// Remaining data channel budget in bytes, and the time of its last refill.
     budget: (u64, Instant),
-    /// The budget is exhausted, so a timeout must fire soon to refill it.
+    /// The budget runs out, so a timeout must fire soon to refill it.
     exhausted: bool,
     /// SCTP streams seen so far.
     streams: Vec<u16>,
 }
 
 impl Connection {
-    fn new(dtls: Box<dyn DtlsInstance>, now: Instant, certificate: DtlsCert) -> Self {
+    fn new(
+        dtls: Box<dyn DtlsInstance>,
+        now: Instant,
+        certificate: DtlsCert,
+        limit: DataLimit,
+    ) -> Self {
         let certificate = Some(certificate);
         Self {
             dtls,
             certificate,
             now,
-            budget: (DATA_BURST_BYTES, now),
+            limit,
+            budget: (limit.burst_bytes, now),
             exhausted: false,
             streams: Vec::new(),
         }
@@ -116,10 +141,12 @@ impl Connection {
     fn spend(&mut self, bytes: usize) -> bool {
         let (budget, since) = self.budget;
         let seconds = self.now.saturating_duration_since(since).as_secs();
-        let budget = budget.saturating_add(seconds * DATA_BYTES_PER_SECOND).min(DATA_BURST_BYTES);
+        let budget = budget
+            .saturating_add(seconds * self.limit.bytes_per_second)
+            .min(self.limit.burst_bytes);
         let rest = budget.checked_sub(bytes as u64);
         self.budget = (rest.unwrap_or(budget), since + Duration::from_secs(seconds));
-        self.exhausted = rest.is_none();
+        self.exhausted = rest.is_none_or(|rest| rest < 2 * self.limit.bytes_per_second);
         rest.is_some()
     }
 }
@@ -183,6 +210,10 @@ impl DtlsInstance for Connection {
     }
 
     fn send_application_data(&mut self, data: &[u8]) -> Result<usize, DtlsImplError> {
+        // Only for data, or a peer could earn budget with heartbeats.
+        if streams(data).next().is_some() {
+            self.budget.0 += ACKNOWLEDGEMENT_BYTES;
+        }
         self.dtls.send_application_data(data)
     }
 
@@ -218,7 +249,7 @@ mod tests {
         let certificate = crypto.dtls_provider.generate_certificate().unwrap();
         let version = DtlsVersion::default();
         let dtls = crypto.dtls_provider.new_dtls(&certificate, now, version, None).unwrap();
-        Connection::new(dtls, now, certificate)
+        Connection::new(dtls, now, certificate, OF_VIEWER)
     }
 
     #[test]

@@ -42,6 +42,8 @@ async function ads(api: Api, { stream }: Scene) {
 
 async function streams(api: Api, { stream, until }: Scene) {
   const params = { path: { stream } };
+  ok(await api.POST('/api/v1/streams/{stream}/-/events', { params, body: { track: 'lot', data: { number: 7 } } }));
+  ok(await api.POST('/api/v1/streams/{stream}/-/captions', { params, body: { language: 'en', text: 'Sold.' } }));
   const { id } = ok(await api.POST('/api/v1/streams/{stream}/-/record', { params }));
   await until('the recording is listed', async () => {
     const { recordings } = ok(await api.GET('/api/v1/recordings', { params: { query: { stream, limit: 1 } } }));
@@ -73,6 +75,8 @@ async function rooms(api: Api, { stream, cursor }: Scene) {
   ok(await api.PUT('/api/v1/rooms/{stream}/-/product', { params: room, body: { title: 'Catalogue', price: 500 } }));
   ok(await api.PUT('/api/v1/rooms/{stream}/-/slow-mode', { params: room, body: { interval: 2_000 } }));
   ok(await api.PUT('/api/v1/rooms/{stream}/-/bans/{subject}', { params: ban }));
+  const replay = { from: Date.now() - 5_000, to: Date.now() - 1_000, rate: 0.5 };
+  ok(await api.POST('/api/v1/rooms/{stream}/-/replays', { params: room, body: replay }));
   const state = ok(await api.GET('/api/v1/rooms/{stream}', { params: room }));
   assert.deepEqual(
     [state.lots[0]?.lot, state.polls[0]?.votes, state.product?.price, state.bans],

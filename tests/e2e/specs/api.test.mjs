@@ -62,6 +62,7 @@ test('a generated client calls every operation, and every answer fits its schema
       HEADWATER_RECORD: `[{streams="**",to="${scratchFolder()}",automatic=false}]`,
       HEADWATER_PULL: `[{stream="camera",from="rtsp://127.0.0.1:${await ports()}/a",when="watched"}]`,
       HEADWATER_RENDITIONS: '[{streams="**",ladder=["144p"]}]',
+      HEADWATER_CAPTIONS: '[{streams="**",languages=["en"]}]',
       HEADWATER_ROOMS__GUESTS: '**',
     },
   });

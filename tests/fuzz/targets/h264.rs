@@ -2,7 +2,9 @@
 #![no_main]
 
 use bytes::Bytes;
-use headwater_media::codec::Assembler;
+use headwater_media::Codec;
+use headwater_media::captions::Decoder;
+use headwater_media::codec::{Assembler, sei, time_code};
 use headwater_media::codec::h264::{AccessUnits, H264Config, ParameterSets};
 use libfuzzer_sys::fuzz_target;
 
@@ -16,6 +18,9 @@ fuzz_target!(|data: &[u8]| {
     assembler.finish();
     while assembler.poll().is_some() {}
     if let Ok((config, _)) = H264Config::from_avcc(data) {
+        let (codec, frame) = (Codec::H264(config.clone()), &data[data.len() / 2..]);
+        std::hint::black_box(time_code::read(&codec, frame, 40_000));
+        drop(Decoder::default().push((0, 0), sei::caption_data(&codec, frame)));
         assert_eq!(H264Config::from_avcc(&config.to_avcc()), Ok((config, 4)));
     }
 });

@@ -2,7 +2,9 @@
 #![no_main]
 
 use bytes::Bytes;
-use headwater_media::codec::Assembler;
+use headwater_media::Codec;
+use headwater_media::captions::Decoder;
+use headwater_media::codec::{Assembler, sei, time_code};
 use headwater_media::codec::h265::{AccessUnits, H265Config, ParameterSets};
 use libfuzzer_sys::fuzz_target;
 
@@ -17,6 +19,9 @@ fuzz_target!(|data: &[u8]| {
     while assembler.poll().is_some() {}
     if let Ok((config, _)) = H265Config::from_hvcc(data) {
         drop(config.codecs_string());
+        let (codec, frame) = (Codec::H265(config.clone()), &data[data.len() / 2..]);
+        std::hint::black_box(time_code::read(&codec, frame, 40_000));
+        drop(Decoder::default().push((0, 0), sei::caption_data(&codec, frame)));
         assert_eq!(H265Config::from_hvcc(&config.to_hvcc()), Ok((config, 4)));
     }
 });

@@ -2,10 +2,11 @@
 #![no_main]
 
 use bytes::Bytes;
-use headwater_media::fmp4::{Demuxer, SampleTable};
+use headwater_media::fmp4::{Demuxer, SampleTable, emsg};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|data: &[u8]| {
     drop(Demuxer::new(data).map(|mut demuxer| demuxer.segment(&Bytes::copy_from_slice(data))));
+    drop(emsg::read(data, 0));
     drop(SampleTable::decode(data));
 });

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use futures_util::{StreamExt as _, TryStreamExt as _};
 use headwater_tests::cluster::cache::{Cache, Kind};
 use headwater_tests::cluster::member::until;
 use headwater_tests::cluster::{Clip, Member, Trio};
@@ -14,6 +15,9 @@ use headwater_tests::timing::percentile;
 const STREAM: &str = "live/cam";
 /// Parts that each viewer watches.
 const PARTS: usize = 25;
+const REPLAYS: usize = 1_000;
+/// Each takes files of this process and of the cache, which may have no more than 1,024.
+const REPLAYS_AT_ONCE: usize = 100;
 
 /// A viewer's requests.
 #[derive(Default)]
@@ -126,6 +130,36 @@ async fn check_coalescing(kind: Kind) {
     assert_eq!(relays_served("init"), wanted("init-"), "the init section is fetched once");
     let playlists = wanted("_HLS_msn") + plain;
     assert_eq!(relays_served("playlist"), playlists, "each blocking reload is forwarded once");
+    check_replays(&cache, relays).await;
+}
+
+/// Asks for what the library's replay does. Half of the viewers have a playlist in which the segment is
+/// still being made, and so take its parts.
+async fn check_replays(cache: &Cache, relays: &[Member]) {
+    let client = Client::new(format!("http://{}", cache.http));
+    let folder = format!("/hls/{STREAM}/-/video");
+    let list_path = format!("{folder}/index.m3u8");
+    let newest = async || playlist(&client, &list_path).await.expect("a playlist").next_part().0;
+    let seq = newest().await + 1;
+    until("a segment is complete that nobody has fetched", || async { newest().await > seq })
+        .await
+        .expect("no timeout");
+    let before = served(relays).await;
+    let replay = async |viewer: usize| {
+        let name = if viewer.is_multiple_of(2) {
+            format!("{seq}")
+        } else {
+            format!("{seq}.{}", viewer % 3)
+        };
+        media(&client, &format!("/hls/{STREAM}/replay.m3u8")).await?;
+        media(&client, &format!("{folder}/{name}.m4s")).await
+    };
+    let replays =
+        futures_util::stream::iter(0..REPLAYS).map(replay).buffer_unordered(REPLAYS_AT_ONCE);
+    replays.try_collect::<Vec<_>>().await.unwrap_or_else(|why| panic!("{why}\n{}", cache.log()));
+    let after = served(relays).await;
+    let fetched = ["segment", "part"].map(|route| after[route] - before.get(route).unwrap_or(&0));
+    assert_eq!(fetched, [1, 3], "each is fetched once");
 }
 
 /// Percentiles of how long after the first viewer the others received each part.

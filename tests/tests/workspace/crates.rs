@@ -26,6 +26,7 @@ const CAPABILITIES: &[&str] = &[
     "origin/sources",
     "origin/drm",
     "origin/ads",
+    "origin/sports",
     "origin/observe",
 ];
 

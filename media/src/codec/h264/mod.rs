@@ -8,6 +8,7 @@ mod sps;
 mod tests;
 mod vui;
 
+pub(crate) use self::vui::TimingLayout;
 pub use access_units::{AccessUnits, has_first_slice, is_keyframe};
 pub use sets::ParameterSets;
 pub use sps::Sps;

@@ -72,6 +72,10 @@ impl Sps {
     }
 
     pub(super) fn parse_all(unit: &[u8]) -> Result<(Self, NumberingFormat, Colors), CodecError> {
+        Self::parse_with_vui(unit).map(|(sps, numbering, vui)| (sps, numbering, vui.colors))
+    }
+
+    pub(super) fn parse_with_vui(unit: &[u8]) -> Result<(Self, NumberingFormat, Vui), CodecError> {
         check_max("length of H.264 SPS", unit.len(), PARAMETER_SET_BYTES_MAX)?;
         check_eq("NAL unit type of H.264 SPS", super::unit_type(unit), super::nal_type::SPS)?;
         let rbsp = unescape(unit, PARAMETER_SET_BYTES_MAX);
@@ -123,7 +127,7 @@ impl Sps {
                 order_type,
                 order_bits,
             },
-            vui.colors,
+            vui,
         ))
     }
 }

@@ -11,6 +11,21 @@ pub(super) struct Vui {
     pub(super) frame_rate: Option<FrameRate>,
     pub(super) fixed_frame_rate: bool,
     pub(super) reorder_frames: Option<u8>,
+    pub(super) timing: Option<TimingLayout>,
+}
+
+/// Where picture timing messages have their time codes.
+#[derive(Clone, Copy)]
+pub(crate) struct TimingLayout {
+    /// Of the two delays that come first.
+    pub(crate) delay_bits: usize,
+}
+
+impl TimingLayout {
+    /// `None` if this SPS allows no time codes.
+    pub(crate) fn of(sps: &[u8]) -> Option<Self> {
+        super::Sps::parse_with_vui(sps).ok()?.2.timing
+    }
 }
 
 /// Reads `vui_parameters` (§E.1.1).
@@ -30,18 +45,17 @@ pub(super) fn parse(r: &mut BitReader<'_>) -> Result<Vui, CodecError> {
         // One tick per field.
         vui.frame_rate = FrameRate::plausible(scale.into(), u64::from(tick) * 2);
     }
-    let nal_hrd = r.flag()?;
-    if nal_hrd {
-        skip_hrd(r)?;
+    let mut delay_bits = 0;
+    // Of NAL units, then of the VCL.
+    for _ in 0..2 {
+        if r.flag()? {
+            delay_bits = hrd_delay_bits(r)?;
+        }
     }
-    let vcl_hrd = r.flag()?;
-    if vcl_hrd {
-        skip_hrd(r)?;
-    }
-    if nal_hrd || vcl_hrd {
+    if delay_bits > 0 {
         r.skip(1)?; // low_delay_hrd_flag
     }
-    r.skip(1)?; // pic_struct_present_flag
+    vui.timing = r.flag()?.then_some(TimingLayout { delay_bits }); // pic_struct_present_flag
     if r.flag()? {
         r.skip(1)?; // motion_vectors_over_pic_boundaries_flag
         r.skip_codes(4)?; // max_bytes_per_pic_denom to log2_max_mv_length_vertical
@@ -51,13 +65,16 @@ pub(super) fn parse(r: &mut BitReader<'_>) -> Result<Vui, CodecError> {
     Ok(vui)
 }
 
-/// `hrd_parameters` (§E.1.2).
-fn skip_hrd(r: &mut BitReader<'_>) -> Result<(), CodecError> {
+/// Reads `hrd_parameters` (§E.1.2), and returns [`TimingLayout::delay_bits`].
+fn hrd_delay_bits(r: &mut BitReader<'_>) -> Result<usize, CodecError> {
     let schedules = r.ue_max("cpb_cnt_minus1", 31)? + 1;
     r.skip(8)?;
     for _ in 0..schedules {
         r.skip_codes(2)?;
         r.skip(1)?;
     }
-    r.skip(20)
+    r.skip(5)?; // initial_cpb_removal_delay_length_minus1
+    let bits = r.bits(5)? + r.bits(5)? + 2;
+    r.skip(5)?; // time_offset_length
+    Ok(bits as usize)
 }

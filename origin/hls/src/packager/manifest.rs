@@ -5,14 +5,19 @@
 
 use std::fmt::Write as _;
 
+use headwater_media::captions::{CaptionTracks, Channel};
 use headwater_media::codec::VideoRange;
-use headwater_media::{AdBreak, ClockRate, ConfigVersion, MediaTime, PlannedRendition, WallTime};
+use headwater_media::fmp4::emsg;
+use headwater_media::{
+    AdBreak, ClockRate, ConfigVersion, Language, MediaTime, PlannedRendition, WallTime,
+};
 
 use super::ad_breaks::write_events;
 use super::multivariant::{AudioChoice, Entry, Labelled, select};
 use super::periods::{Period, Periods, with_media};
 use super::protection::Key;
 use super::snapshot::{Segment, Snapshot};
+use super::subtitles::SEPARATOR;
 
 /// How often players fetch the manifest. They learn of a new segment this late.
 pub(crate) const UPDATE_MICROS: i64 = 1_000_000;
@@ -23,6 +28,8 @@ const LATENCY_MICROS: i64 = 2_400_000;
 const LATENCY_PARTS: i64 = 3;
 /// `availabilityStartTime` follows the publisher's clock drift in steps of this size.
 const DRIFT_STEP_MICROS: i64 = 100_000;
+/// Above the ids of all sets of video and audio.
+const FIRST_TEXT_SET: usize = 100;
 
 /// The renditions to list: the video layers, then the audio in one codec.
 pub(crate) fn selection(entries: &[Labelled], choice: AudioChoice) -> Vec<&Labelled> {
@@ -40,6 +47,7 @@ pub(crate) struct Request<'a> {
     pub(crate) ad_breaks: &'a [AdBreak],
     /// See [`headwater_media::Broadcast::display_offset`].
     pub(crate) display_offset: i64,
+    pub(crate) captions: &'a CaptionTracks,
 }
 
 /// `None` while there is no segment.
@@ -99,12 +107,11 @@ pub(crate) fn render(
         let _ =
             writeln!(out, "  <Period id=\"{}\" start=\"{}\">", period.id, period_of(period.start));
         write_events(&mut out, request.ad_breaks, date_of(period)..end.unwrap_or(i64::MAX));
-        write_sets(
-            &mut out,
-            period,
-            &representations((period, end.is_none()), renditions, ladder),
-            &protection,
-        );
+        let all = representations((period, end.is_none()), renditions, ladder);
+        write_sets(&mut out, period, &all, (&protection, &request.captions.channels));
+        if let Some(carrier) = all.first() {
+            write_subtitles(&mut out, carrier, &request.captions.languages, period.start);
+        }
         out.push_str("  </Period>\n");
     }
     // Otherwise dash.js asks a third party for the time.
@@ -195,7 +202,12 @@ fn representations<'a>(
     all
 }
 
-fn write_sets(out: &mut String, period: &Period<'_>, all: &[Representation<'_>], protection: &str) {
+fn write_sets(
+    out: &mut String,
+    period: &Period<'_>,
+    all: &[Representation<'_>],
+    (protection, channels): (&str, &[Channel]),
+) {
     let (audio, video): (Vec<_>, Vec<_>) =
         all.iter().partition(|it| it.entry.codec.audio().is_some());
     // Layers of one codec are switched by bandwidth; each audio track is a choice of its own.
@@ -224,6 +236,15 @@ fn write_sets(out: &mut String, period: &Period<'_>, all: &[Representation<'_>],
                 "      <SupplementalProperty schemeIdUri=\"{scheme}\" value=\"{code}\"/>"
             );
         }
+        for (scheme, value) in [emsg::ID3, emsg::KLV] {
+            let _ = writeln!(
+                out,
+                "      <InbandEventStream schemeIdUri=\"{scheme}\" value=\"{value}\"/>"
+            );
+        }
+        if kind == "video" {
+            write_channels(out, channels);
+        }
         if id <= 1 || kind == "video" {
             out.push_str("      <Role schemeIdUri=\"urn:mpeg:dash:role:2011\" value=\"main\"/>\n");
         }
@@ -231,6 +252,51 @@ fn write_sets(out: &mut String, period: &Period<'_>, all: &[Representation<'_>],
             write_representation(out, representation, period.start);
         }
         out.push_str("    </AdaptationSet>\n");
+    }
+}
+
+/// Declares closed captions (SCTE 214-1 §7.2).
+fn write_channels(out: &mut String, channels: &[Channel]) {
+    let (mut line_21, mut services) = (Vec::new(), Vec::new());
+    for Channel { id, language } in channels {
+        let letters = language
+            .as_deref()
+            .and_then(|tag| Language::parse(tag)?.three_letters())
+            .unwrap_or(*b"und");
+        let language = String::from_utf8_lossy(&letters);
+        match id.strip_prefix("SERVICE") {
+            Some(number) => services.push(format!("{number}=lang:{language}")),
+            None => line_21.push(format!("{id}={language}")),
+        }
+    }
+    for (standard, values) in [(608, line_21), (708, services)] {
+        if !values.is_empty() {
+            let _ = writeln!(
+                out,
+                "      <Accessibility schemeIdUri=\"urn:scte:dash:cc:cea-{standard}:2015\" value=\"{}\"/>",
+                values.join(";")
+            );
+        }
+    }
+}
+
+/// A set of WebVTT for each language, with the segments of `carrier`.
+fn write_subtitles(
+    out: &mut String,
+    carrier: &Representation<'_>,
+    languages: &[String],
+    start: i64,
+) {
+    for (id, language) in (FIRST_TEXT_SET..).zip(languages) {
+        let name = format!("{}{SEPARATOR}{language}", carrier.entry.name);
+        let _ = writeln!(
+            out,
+            "    <AdaptationSet id=\"{id}\" contentType=\"text\" mimeType=\"text/vtt\" lang=\"{language}\">\n      \
+             <Role schemeIdUri=\"urn:mpeg:dash:role:2011\" value=\"caption\"/>\n      \
+             <Representation id=\"{name}\" bandwidth=\"1000\">"
+        );
+        write_template(out, carrier, &format!("media=\"{name}/$Number$.vtt\""), start);
+        out.push_str("      </Representation>\n    </AdaptationSet>\n");
     }
 }
 
@@ -254,17 +320,29 @@ fn write_representation(out: &mut String, representation: &Representation<'_>, s
         );
     }
     let target = snapshot.target_duration_s.unwrap_or(1);
-    let offset = MediaTime::new(start, ClockRate::MICROS).to_rate(config.rate).ticks();
     // A segment is listed, and can be requested, from its first part on.
     let early = (i64::from(target) * 1_000_000 - snapshot.part_target_micros()).max(0) as f64 / 1e6;
+    let files = format!(
+        "initialization=\"{name}/init-{version}.mp4\" media=\"{name}/$Number$.m4s\" \
+         availabilityTimeOffset=\"{early}\" availabilityTimeComplete=\"false\""
+    );
+    out.push_str(">\n");
+    write_template(out, representation, &files, start);
+    out.push_str("      </Representation>\n");
+}
+
+/// `files` are the attributes that name the segments.
+fn write_template(out: &mut String, representation: &Representation<'_>, files: &str, start: i64) {
+    let Representation { snapshot, segments, .. } = representation;
+    let Some(first) = segments.first() else { return };
+    let (config, target) = (&first.init.config, snapshot.target_duration_s.unwrap_or(1));
+    let offset = MediaTime::new(start, ClockRate::MICROS).to_rate(config.rate).ticks();
     let _ = writeln!(
         out,
-        ">\n        <SegmentTemplate timescale=\"{}\" presentationTimeOffset=\"{offset}\" startNumber=\"{}\" \
-         initialization=\"{name}/init-{}.mp4\" media=\"{name}/$Number$.m4s\" availabilityTimeOffset=\"{early}\" \
-         availabilityTimeComplete=\"false\">\n          <SegmentTimeline>",
+        "        <SegmentTemplate timescale=\"{}\" presentationTimeOffset=\"{offset}\" startNumber=\"{}\" \
+         {files}>\n          <SegmentTimeline>",
         config.rate.hz(),
         first.seq,
-        version,
     );
     let mut usual = i64::from(target) * i64::from(config.rate.hz());
     let mut previous_end = None;
@@ -278,7 +356,5 @@ fn write_representation(out: &mut String, representation: &Representation<'_>, s
             false => writeln!(out, "            <S t=\"{time}\" d=\"{usual}\"/>"),
         };
     }
-    out.push_str(
-        "          </SegmentTimeline>\n        </SegmentTemplate>\n      </Representation>\n",
-    );
+    out.push_str("          </SegmentTimeline>\n        </SegmentTemplate>\n");
 }

@@ -20,6 +20,7 @@ mod rope;
 mod segment;
 pub mod snapshot;
 mod stream;
+pub(crate) mod subtitles;
 #[cfg(test)]
 pub(crate) mod tests;
 pub mod window;

@@ -4,9 +4,11 @@
 
 use std::sync::Arc;
 
-use headwater_media::fmp4::{Fmp4Error, cenc, fragment};
+use bytes::{Bytes, BytesMut};
+use headwater_media::event::Event;
+use headwater_media::fmp4::{Fmp4Error, cenc, decode_time, emsg, fragment};
 pub use headwater_media::handover::frames_in_parts;
-use headwater_media::{Frame, GroupHeader, GroupSeq, Item, MediaDuration, PartCount};
+use headwater_media::{Frame, Group, GroupHeader, GroupSeq, Item, MediaDuration, PartCount};
 
 use super::protection::Key;
 use super::rope::Rope;
@@ -26,8 +28,20 @@ pub struct Part {
     pub frames: u32,
     /// Whether it begins with a keyframe: `INDEPENDENT=YES`.
     pub independent: bool,
-    /// `moof` and `mdat`.
+    /// The boxes of its events, `moof` and `mdat`.
     pub data: Rope,
+}
+
+impl Part {
+    /// Its first frame's decode time, in ticks.
+    pub(crate) fn decode_time(&self) -> Option<i64> {
+        // The events' boxes are a piece of their own.
+        self.data.pieces().iter().take(2).find_map(|piece| decode_time(piece))?.try_into().ok()
+    }
+
+    pub(crate) fn events(&self) -> Vec<Event> {
+        self.data.pieces().first().map(|piece| emsg::read(piece, 0)).unwrap_or_default()
+    }
 }
 
 /// An event from the [`Cutter`].
@@ -65,7 +79,7 @@ pub struct Cutter {
 
 #[derive(Debug)]
 struct Open {
-    header: GroupHeader,
+    group: Arc<Group>,
     next_part: u32,
     /// Number of frames already emitted in parts.
     cut: u32,
@@ -85,14 +99,14 @@ impl Cutter {
     pub fn push(&mut self, item: &Item, mut emit: impl FnMut(Cut)) {
         match item {
             Item::Group { group, .. } => {
-                let header = group.header().clone();
+                let (header, group) = (group.header(), Arc::clone(group));
                 emit(Cut::Begin(header.clone()));
                 let (pending, count) = (Vec::new(), PartCount::default());
                 let key = self.key.take();
                 // The window reports such a codec.
                 let is_usable = key.is_none() || cenc::supports(&header.config.codec);
                 self.open =
-                    is_usable.then_some(Open { header, next_part: 0, cut: 0, pending, count, key });
+                    is_usable.then_some(Open { group, next_part: 0, cut: 0, pending, count, key });
             }
             Item::Frame(at) => {
                 if let (Some(open), Some(frame)) = (&mut self.open, at.frame()) {
@@ -119,11 +133,11 @@ impl Cutter {
 impl Open {
     fn append(&mut self, frame: &Frame, emit: &mut impl FnMut(Cut)) {
         // A timeline jump starts a new part, because a fragment's frames must be contiguous.
-        let ends = self.count.add(&self.header.config.parts, frame);
+        let config = &self.group.header().config;
+        let (ends, pts) = (self.count.add(&config.parts, frame), config.shown_from(frame));
         if ends.before {
             self.cut(emit);
         }
-        let pts = self.header.config.shown_from(frame);
         self.pending.push(Frame { pts, ..frame.clone() });
         if ends.with {
             self.cut(emit);
@@ -138,11 +152,20 @@ impl Open {
         true
     }
 
+    /// The events of the frames that have been cut, from the index `from` on.
+    fn event_boxes(&self, from: u32) -> Bytes {
+        let mut boxes = BytesMut::new();
+        for slot in (from..self.cut).filter_map(|index| self.group.slot(index)) {
+            emsg::write(slot.events(), self.group.header().config.rate, &mut boxes);
+        }
+        boxes.freeze()
+    }
+
     fn cut(&mut self, emit: &mut impl FnMut(Cut)) {
         let Some(first) = self.pending.first() else { return };
         let frames = u32::try_from(self.pending.len()).unwrap_or(u32::MAX);
-        let config = &self.header.config;
-        let sequence = sequence_number(self.header.seq, self.next_part);
+        let config = &self.group.header().config;
+        let sequence = sequence_number(self.group.seq(), self.next_part);
         let muxed = match &self.key {
             Some((key, first_iv)) => {
                 // A player may start at any independent part, and must learn the key there.
@@ -152,16 +175,23 @@ impl Open {
             }
             None => fragment(sequence, &self.pending, config),
         };
+        let from = self.cut;
         self.cut = self.cut.saturating_add(frames);
         let ticks = self.pending.iter().map(|frame| frame.duration.ticks().max(0)).sum();
         match muxed {
             Ok(muxed) => {
+                let data = match self.group.has_events() {
+                    true => Rope::new(
+                        [self.event_boxes(from)].into_iter().chain(muxed.chunks().cloned()),
+                    ),
+                    false => Rope::new(muxed.chunks().cloned()),
+                };
                 emit(Cut::Part(Part {
                     index: self.next_part,
                     duration: MediaDuration::new(ticks, config.rate),
                     frames,
                     independent: first.keyframe,
-                    data: Rope::new(muxed.chunks().cloned()),
+                    data,
                 }));
                 self.next_part += 1;
             }

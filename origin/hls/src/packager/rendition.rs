@@ -1,12 +1,13 @@
 //! Drives one rendition: reads its track and publishes a new version on every change.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use bytes::Bytes;
 use futures_util::future::OptionFuture;
+use headwater_media::captions::webvtt;
 use headwater_media::{
     Broadcast, BroadcastState, Cursor, GroupHeader, GroupSeq, Item, MediaKind, Start, StreamName,
     Track, TrackName,
@@ -48,6 +49,8 @@ pub struct Version {
     published_at: Option<Instant>,
     full: Compressed,
     delta: Compressed,
+    /// The same two for its WebVTT renditions, which differ only by their folder.
+    subtitles: OnceLock<Box<[Compressed; 2]>>,
 }
 
 impl Version {
@@ -99,6 +102,22 @@ impl Version {
         let text = if skip.is_some() { &self.delta } else { &self.full };
         text.get(encoding, || {
             playlist::render_with_keys(&self.snapshot, skip, &siblings(), &self.keys)
+        })
+    }
+
+    /// The playlist of the WebVTT renditions that it carries.
+    pub(crate) fn subtitle_playlist(
+        &self,
+        flavour: Flavour,
+        encoding: Encoding,
+        siblings: impl FnOnce() -> Siblings,
+    ) -> Option<(Bytes, Encoding)> {
+        let skip = playlist::skippable(&self.snapshot).filter(|_| flavour == Flavour::Delta);
+        self.subtitles.get_or_init(Box::default)[usize::from(skip.is_some())].get(encoding, || {
+            Some(webvtt::playlist(
+                &playlist::render_with_siblings(&self.snapshot, skip, &siblings())?,
+                ".vtt",
+            ))
         })
     }
 }

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use headwater_media::fmp4::decode_time;
 use headwater_media::{
     ConfigVersion, DiscontinuitySeq, GroupSeq, MediaDuration, MediaTime, TrackConfig, WallTime,
 };
@@ -66,8 +65,7 @@ impl Segment {
     /// Its first frame's decode time, once it has a part.
     #[must_use]
     pub fn start(&self) -> Option<MediaTime> {
-        let ticks = decode_time(self.parts.first()?.data.pieces().first()?)?;
-        Some(MediaTime::new(ticks.try_into().ok()?, self.init.config.rate))
+        Some(MediaTime::new(self.parts.first()?.decode_time()?, self.init.config.rate))
     }
 
     /// Whether it continues `before`: the next number, the same timeline and init section.

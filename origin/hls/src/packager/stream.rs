@@ -187,6 +187,9 @@ impl StreamRenditions {
             reports
                 .extend(report.map(|report| Report { rendition: plan.name.to_string(), ..report }));
         }
+        if let Some(more) = super::subtitles::reports(self) {
+            reports.extend(more);
+        }
         // Never reverts either.
         let has_ladder = planned.iter().any(|plan| plan.is_listed);
         let has_ladder = self.had_ladder.fetch_or(has_ladder, Ordering::Relaxed) || has_ladder;

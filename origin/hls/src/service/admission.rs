@@ -41,7 +41,10 @@ pub(super) async fn identify(
     let grant =
         grant.map_err(|it| refused(&it).with_header(&WWW_AUTHENTICATE, http.challenge(access)))?;
     if grant.limits_sessions()
-        && !matches!(target.resource, Resource::Multivariant | Resource::Manifest)
+        && !matches!(
+            target.resource,
+            Resource::Multivariant | Resource::Manifest | Resource::ReplayPlaylist
+        )
     {
         let why =
             format!("a token with max_sessions must start at /hls/{}/index.m3u8", target.stream);
@@ -64,9 +67,22 @@ impl Identified {
         access: &Access,
         playlist: String,
     ) -> Result<String, Problem> {
-        let Some(pass) = self.pass(access).await? else { return Ok(playlist) };
-        Ok(relative_to(&playlist, &format!("-/~{pass}/")))
+        Ok(with_pass(playlist, self.pass(access).await?))
     }
+
+    /// The same with a pass that is part of the client's session.
+    pub(super) async fn add_pass_beside(
+        &self,
+        access: &Access,
+        playlist: String,
+    ) -> Result<String, Problem> {
+        let pass = access.issue_pass_beside(&self.request, &self.grant).await;
+        Ok(with_pass(playlist, pass.map_err(|refusal| problem(&refusal))?))
+    }
+}
+
+fn with_pass(playlist: String, pass: Option<String>) -> String {
+    pass.map(|pass| relative_to(&playlist, &format!("-/~{pass}/"))).unwrap_or(playlist)
 }
 
 /// Replaces the `-/` with which a multivariant playlist's URIs start.

@@ -1,41 +1,92 @@
-//! Decides whether the multivariant playlist says that there are no closed captions.
-//!
-//! Unless it does, Shaka looks for captions in three segments, and fails to start if one of them is
-//! still open. But captions may begin later, so it says so only while a playlist is that short.
+//! Declares a stream's captions, and answers requests for its WebVTT renditions.
 
 use headwater_media::MediaKind;
+use headwater_media::captions::{CaptionTracks, webvtt};
+use http::header::{CONTENT_TYPE, HeaderValue};
 
-use crate::packager::StreamRenditions;
-use crate::packager::multivariant::Labelled;
+use super::errors::media_not_found;
+use super::path::Query;
+use super::renditions::NEAR_BACKLOG;
+use super::reply::{self, Problem, Reply};
+use super::serve::{HlsService, RequestParts, has_complete_segment};
+use crate::packager::multivariant::{self, AudioChoice, Labelled};
+use crate::packager::subtitles::{self, SEPARATOR};
+use crate::packager::{Rope, StreamRenditions};
 
 const SEGMENTS_PROBED: usize = 3;
-/// Marks captions in an SEI message (ATSC A/53), which precedes a frame's slices.
-const CAPTIONS: &[u8] = b"GA94\x03";
-const FRAMES_SEARCHED: u32 = 4;
-const BYTES_SEARCHED: usize = 2_048;
 
-/// Whether to write `CLOSED-CAPTIONS=NONE` for these entries.
-pub(super) fn are_ruled_out(stream: &StreamRenditions, entries: &[Labelled]) -> bool {
+/// The multivariant playlist with the stream's captions.
+///
+/// Unless it declares or rules out closed captions, Shaka looks for them in three segments, and fails to start
+/// if one of them is still open. But they may begin later, so they are ruled out only while a playlist is that
+/// short.
+pub(super) fn multivariant(
+    stream: &StreamRenditions,
+    entries: &[Labelled],
+    audio: AudioChoice,
+) -> Option<String> {
     let is_short = |entry: &Labelled| {
         let version = stream.get(entry.name.as_str()).map(|rendition| rendition.version());
         version.is_none_or(|version| version.snapshot().listed().len() <= SEGMENTS_PROBED)
     };
-    entries.iter().any(|entry| entry.codec.kind() == MediaKind::Video && is_short(entry))
-        && !has_captions(stream)
+    let tracks = CaptionTracks::of(stream.broadcast());
+    let are_ruled_out = tracks.channels.is_empty()
+        && entries.iter().any(|entry| entry.codec.kind() == MediaKind::Video && is_short(entry));
+    let text = multivariant::render_labelled(entries, audio, are_ruled_out)?;
+    let first = &entries.first()?.name;
+    Some(tracks.add_to_playlist(text, true, |language| {
+        let carrier = subtitles::carrier(stream);
+        format!(
+            "-/{}{SEPARATOR}{language}/index.m3u8",
+            carrier.as_ref().map_or(first, |carrier| carrier.name())
+        )
+    }))
 }
 
-fn has_captions(stream: &StreamRenditions) -> bool {
-    let tracks = stream.broadcast().tracks();
-    let Some(video) = tracks.iter().find(|track| track.kind() == MediaKind::Video) else {
-        return false;
-    };
-    let window = video.window();
-    let mut frames = window
-        .iter()
-        .rev()
-        .take(2)
-        .flat_map(|group| (0..FRAMES_SEARCHED).filter_map(|at| group.frame(at)));
-    frames.any(|frame| {
-        frame.payload.windows(CAPTIONS.len()).take(BYTES_SEARCHED).any(|bytes| bytes == CAPTIONS)
-    })
+/// The carrier's name and the language.
+fn split(folder: &str) -> Result<(&str, &str), Problem> {
+    folder.split_once(SEPARATOR).ok_or_else(|| media_not_found("WebVTT rendition"))
+}
+
+impl HlsService {
+    pub(super) async fn subtitle_playlist(
+        &self,
+        stream: &StreamRenditions,
+        folder: &str,
+        query: &Query,
+        parts: RequestParts<'_>,
+    ) -> Result<Reply, Problem> {
+        let carrier = self.rendition(stream, split(folder)?.0, NEAR_BACKLOG).await?;
+        self.playlist(stream, (&carrier, true), query, parts).await
+    }
+
+    pub(super) async fn subtitles(
+        &self,
+        stream: &StreamRenditions,
+        (folder, msn, part): (&str, u64, Option<u32>),
+        query: &Query,
+        parts: RequestParts<'_>,
+    ) -> Result<Reply, Problem> {
+        let (carrier, language) = split(folder)?;
+        let text = if query.gap {
+            webvtt::document(&[], language, 0)
+        } else {
+            let carrier = self
+                .media_source(stream, carrier, |snapshot| has_complete_segment(snapshot, msn))
+                .await?;
+            let find = |snapshot: &_| subtitles::find(snapshot, language, msn, part.map(u64::from));
+            self.media(stream, &carrier, ("segment", msn), find).await?
+        };
+        let reply = reply::media(
+            &Rope::new([text.into()]),
+            &msn.to_string(),
+            MediaKind::Video,
+            parts.headers,
+        );
+        let reply = if query.gap { reply::private(reply) } else { reply };
+        Ok(match reply.status().is_client_error() {
+            true => reply,
+            false => reply.with_header(&CONTENT_TYPE, HeaderValue::from_static(webvtt::MEDIA_TYPE)),
+        })
+    }
 }

@@ -3,6 +3,7 @@
 
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
+use headwater_media::captions::CaptionTracks;
 use headwater_media::{MediaKind, TrackName, WallTime};
 
 use super::errors::nothing_to_list;
@@ -58,6 +59,7 @@ impl HlsService {
             key,
             ad_breaks,
             display_offset,
+            captions: &CaptionTracks::of(stream.broadcast()),
         };
         let renditions: Vec<_> =
             versions.iter().map(|(entry, version)| (*entry, version.snapshot())).collect();

@@ -19,6 +19,7 @@ mod observer;
 mod path;
 mod readiness;
 mod renditions;
+mod replay;
 mod reply;
 mod serve;
 #[doc(hidden)]

@@ -3,6 +3,8 @@
 use headwater_access::request::percent_decoded;
 use headwater_media::StreamName;
 
+use crate::packager::subtitles::SEPARATOR;
+
 /// A request's target.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Target {
@@ -17,6 +19,8 @@ pub(super) struct Target {
 pub(super) enum Resource {
     /// `index.m3u8`, or `-/~{pass}/index.m3u8` for a player that has a pass
     Multivariant,
+    /// `replay.m3u8`
+    ReplayPlaylist,
     /// `manifest.mpd` or `-/~{pass}/manifest.mpd`, below `/dash/`
     Manifest,
     /// `-/~{pass}/valid`: a cache asks whether a pass holds.
@@ -31,19 +35,25 @@ pub(super) enum Resource {
     Segment { rendition: String, msn: u64 },
     /// `-/{rendition}/{msn}.{part}.m4s`
     Part { rendition: String, msn: u64, part: u64 },
+    /// `-/{rendition}~{language}/index.m3u8`
+    SubtitlePlaylist { folder: String },
+    /// `-/{rendition}~{language}/{msn}.vtt`, or `{msn}.{part}.vtt`
+    Subtitles { folder: String, msn: u64, part: Option<u32> },
 }
 
 impl Resource {
     /// The kind of route, for metrics.
     pub(super) fn route(&self) -> Route {
         match self {
-            Self::Multivariant => Route::Multivariant,
+            Self::Multivariant | Self::ReplayPlaylist => Route::Multivariant,
             Self::Manifest => Route::Manifest,
             Self::PassCheck => Route::Pass,
-            Self::Playlist { .. } | Self::AssetList { .. } => Route::Playlist,
+            Self::Playlist { .. } | Self::SubtitlePlaylist { .. } | Self::AssetList { .. } => {
+                Route::Playlist
+            }
             Self::Init { .. } => Route::Init,
-            Self::Segment { .. } => Route::Segment,
-            Self::Part { .. } => Route::Part,
+            Self::Segment { .. } | Self::Subtitles { part: None, .. } => Route::Segment,
+            Self::Part { .. } | Self::Subtitles { .. } => Route::Part,
         }
     }
 }
@@ -119,6 +129,9 @@ impl Target {
                     None => (name, None, Resource::parse(inner)),
                 }
             }
+            None if let Some(name) = rest.strip_suffix("/replay.m3u8") => {
+                (name, None, Some(Resource::ReplayPlaylist))
+            }
             None => {
                 let name = rest.strip_suffix("/index.m3u8").ok_or(PathError::Unknown)?;
                 (name, None, Some(Resource::Multivariant))
@@ -138,17 +151,31 @@ impl Resource {
         }
         let rendition = rendition.to_owned();
         if file == "index.m3u8" {
-            return Some(Self::Playlist { rendition });
+            return Some(match rendition.as_bytes().contains(&(SEPARATOR as u8)) {
+                true => Self::SubtitlePlaylist { folder: rendition },
+                false => Self::Playlist { rendition },
+            });
         }
         if let Some(version) = file.strip_prefix("init-").and_then(|f| f.strip_suffix(".mp4")) {
             let version = u32::try_from(number(version)?).ok()?;
             return Some(Self::Init { rendition, version });
         }
-        let numbers = file.strip_suffix(".m4s")?;
+        let Some(numbers) = file.strip_suffix(".m4s") else {
+            return Self::parse_subtitles(rendition, file);
+        };
         Some(match numbers.split_once('.') {
             Some((msn, part)) => Self::Part { rendition, msn: number(msn)?, part: number(part)? },
             None => Self::Segment { rendition, msn: number(numbers)? },
         })
+    }
+
+    fn parse_subtitles(folder: String, file: &str) -> Option<Self> {
+        let numbers = file.strip_suffix(".vtt")?;
+        let (msn, part) = match numbers.split_once('.') {
+            Some((msn, part)) => (msn, Some(number(part)?.try_into().ok()?)),
+            None => (numbers, None),
+        };
+        Some(Self::Subtitles { folder, msn: number(msn)?, part })
     }
 }
 

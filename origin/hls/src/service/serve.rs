@@ -34,7 +34,7 @@ use super::shared_writer::SharedWriter;
 use super::steering::SteeringOffer;
 use super::wait::{Check, WaitError, WaitSlots, sleep_in_slot, wait_until};
 use super::wait_queue::{WaitQueues, Want};
-use crate::packager::multivariant::{self, AudioChoice, Entry, Labelled};
+use crate::packager::multivariant::{AudioChoice, Entry, Labelled};
 use crate::packager::snapshot::{Find, Reload, Snapshot};
 use crate::packager::{Encoding, Flavour, Packager, Rendition, StreamRenditions, ad_breaks};
 
@@ -335,7 +335,9 @@ impl HlsService {
         let headers = parts.headers;
         let stream = match target.resource {
             Resource::PassCheck => return Ok(reply::pass_holds()),
-            Resource::Multivariant | Resource::Manifest => self.newest_stream(target).await?,
+            Resource::Multivariant | Resource::Manifest | Resource::ReplayPlaylist => {
+                self.newest_stream(target).await?
+            }
             _ => self.stream(target)?,
         };
         match &target.resource {
@@ -343,6 +345,13 @@ impl HlsService {
             Resource::Multivariant => self.multivariant(&stream, target, parts).await,
             // Boxed, so that the thousands of requests that wait stay small.
             Resource::Manifest => Box::pin(self.manifest(&stream, target, parts)).await,
+            Resource::ReplayPlaylist => Box::pin(self.replay_playlist(&stream, parts)).await,
+            Resource::SubtitlePlaylist { folder } => {
+                Box::pin(self.subtitle_playlist(&stream, folder, query, parts)).await
+            }
+            Resource::Subtitles { folder, msn, part } => {
+                Box::pin(self.subtitles(&stream, (folder, *msn, *part), query, parts)).await
+            }
             Resource::AssetList { id } => {
                 let breaks = stream.broadcast().ad_breaks();
                 let found = breaks
@@ -363,7 +372,7 @@ impl HlsService {
                     None => renditions::playlist_backlog(&stream, rendition),
                 };
                 let rendition = self.rendition(&stream, rendition, backlog).await?;
-                self.playlist(&stream, &rendition, query, parts).await
+                self.playlist(&stream, (&rendition, false), query, parts).await
             }
             Resource::Init { rendition, version } => {
                 let found = |snapshot: &Snapshot| snapshot.init(*version);
@@ -452,12 +461,8 @@ impl HlsService {
     ) -> Result<Reply, Problem> {
         let mut entries = self.entries(stream, START_BACKLOG, parts.headers).await?;
         renditions::put_lowest_first(stream, &mut entries);
-        let text = multivariant::render_labelled(
-            &entries,
-            self.options.audio,
-            captions::are_ruled_out(stream, &entries),
-        )
-        .ok_or_else(|| nothing_to_list(&stream.list(), stream.broadcast()))?;
+        let text = captions::multivariant(stream, &entries, self.options.audio)
+            .ok_or_else(|| nothing_to_list(&stream.list(), stream.broadcast()))?;
         let text = (self.steering)().map(|offer| offer.add_to_playlist(&text)).unwrap_or(text);
         if target.pass.is_some() {
             return Ok(reply::playlist(
@@ -548,10 +553,11 @@ impl HlsService {
         }
     }
 
-    async fn playlist(
+    /// A rendition's playlist, or with `of_subtitles` that of the captions that it carries.
+    pub(super) async fn playlist(
         &self,
         stream: &StreamRenditions,
-        rendition: &Rendition,
+        (rendition, of_subtitles): (&Rendition, bool),
         query: &Query,
         parts: RequestParts<'_>,
     ) -> Result<Reply, Problem> {
@@ -588,10 +594,14 @@ impl HlsService {
             })?;
         let flavour = if query.skip { Flavour::Delta } else { Flavour::Full };
         let siblings = || stream.siblings(rendition.name());
-        let (text, encoding) = version
-            .playlist_with_siblings(flavour, reply::accepted(parts.headers), siblings)
-            .ok_or_else(|| wait_failed(WaitError::TimedOut))?;
-        if parts.body {
+        let text = match of_subtitles {
+            true => version.subtitle_playlist(flavour, reply::accepted(parts.headers), siblings),
+            false => {
+                version.playlist_with_siblings(flavour, reply::accepted(parts.headers), siblings)
+            }
+        };
+        let (text, encoding) = text.ok_or_else(|| wait_failed(WaitError::TimedOut))?;
+        if parts.body && !of_subtitles {
             let directives = (query.msn, query.part);
             audience::record(stream, rendition, directives, version.snapshot(), 1);
         }
@@ -603,7 +613,7 @@ impl HlsService {
 
     /// The rendition to serve media from: the current broadcast's, or the previous broadcast's if
     /// only that one `has` the media.
-    async fn media_source(
+    pub(super) async fn media_source(
         &self,
         stream: &StreamRenditions,
         name: &str,
@@ -655,7 +665,7 @@ impl HlsService {
 
     /// Finds media, waiting if it is expected. `what` names it in errors; `group` is its sequence
     /// number.
-    async fn media<T>(
+    pub(super) async fn media<T>(
         &self,
         stream: &StreamRenditions,
         rendition: &Rendition,
@@ -704,7 +714,7 @@ impl HlsService {
 }
 
 /// Gaps do not count: a truncated segment may arrive complete when the stream is pulled again.
-fn has_complete_segment(snapshot: &Snapshot, msn: u64) -> bool {
+pub(super) fn has_complete_segment(snapshot: &Snapshot, msn: u64) -> bool {
     snapshot.find(msn).is_some_and(|segment| !segment.is_open() && !segment.is_gap())
 }
 

@@ -21,7 +21,7 @@ use http::Method;
 use schemars::{Schema, SchemaGenerator};
 
 pub use self::call::{Call, Input, NoBody, Parameter, allow};
-pub use self::output::{Answer, Created, Json, NoContent, Output};
+pub use self::output::{Accepted, Answer, Created, Json, NoContent, Output};
 use crate::Problem;
 
 type Handler = Box<dyn Fn(Call) -> BoxFuture<'static, Result<Response, Problem>> + Send + Sync>;

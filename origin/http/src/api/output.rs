@@ -26,6 +26,9 @@ pub struct Json<T>(pub T);
 /// The same with 201.
 pub struct Created<T>(pub T);
 
+/// The same with 202.
+pub struct Accepted<T>(pub T);
+
 /// 204.
 pub struct NoContent;
 
@@ -52,6 +55,16 @@ impl<T: Serialize + JsonSchema + 'static> Output for Created<T> {
 
     fn describe(generator: &mut SchemaGenerator) -> Vec<Answer> {
         vec![Answer::Json(StatusCode::CREATED, generator.subschema_for::<T>())]
+    }
+}
+
+impl<T: Serialize + JsonSchema + 'static> Output for Accepted<T> {
+    fn respond(self) -> Response {
+        (StatusCode::ACCEPTED, Json(self.0)).into_response()
+    }
+
+    fn describe(generator: &mut SchemaGenerator) -> Vec<Answer> {
+        vec![Answer::Json(StatusCode::ACCEPTED, generator.subschema_for::<T>())]
     }
 }
 

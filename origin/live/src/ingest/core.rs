@@ -3,9 +3,11 @@
 //! A frame passes through `source_clock` (timestamp mapping), `grouping` (group boundaries) and
 //! `timeline` (final times) onto the bus.
 
+mod angle;
 mod bitrate;
 mod boundary;
 mod codec_warning;
+mod events;
 mod grouping;
 mod numbering;
 mod outage;
@@ -18,6 +20,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use headwater_media::broadcast::AddTrackError;
+use headwater_media::captions;
 use headwater_media::codec::Resolution;
 use headwater_media::flow::{Flow, ReceiveStats};
 use headwater_media::handover::{Cut, Extension, Grant};
@@ -39,6 +42,7 @@ use self::target_duration::TargetDuration;
 use self::track::{MappedFrame, OutputTrack, SessionTrack};
 use super::source_clock::{SourceClock, Verdict};
 use super::types::{IngestOptions, PushError, RawFrame, TrackId};
+use crate::events::{Schedule, SharedEventSettings};
 use crate::ownership::{InheritedTiming, PartTarget};
 
 /// Key of the intra refresh warning.
@@ -73,6 +77,8 @@ pub(crate) struct StreamCore {
     /// Gap markers added since the last publisher left.
     gap_markers: u32,
     warnings: BTreeMap<&'static str, String>,
+    settings: SharedEventSettings,
+    schedule: Option<Box<Schedule>>,
 }
 
 struct Session {
@@ -104,6 +110,12 @@ struct Session {
     bitrate: BitrateMeter,
     flow: Flow,
     abandoned_checked: bool,
+    /// From the first frame that has closed captions.
+    captions: Option<Box<captions::Decoder>>,
+    /// How far the encoder's clock is ahead of its timestamps, in microseconds, if the protocol tells.
+    encoder_clock: Option<i64>,
+    /// From capture to arrival, by the encoder's clock.
+    measured_delay: Option<i64>,
 }
 
 fn end_micros(outputs: &[OutputTrack]) -> Option<i64> {
@@ -125,6 +137,8 @@ impl StreamCore {
             session: None,
             gap_markers: 0,
             warnings: BTreeMap::new(),
+            settings: SharedEventSettings::default(),
+            schedule: None,
         }
     }
 
@@ -261,7 +275,11 @@ impl StreamCore {
             bitrate: BitrateMeter::default(),
             flow: Flow::default(),
             abandoned_checked: false,
+            captions: None,
+            encoder_clock: None,
+            measured_delay: None,
         });
+        self.erase_captions(now);
         self.broadcast.set_state(BroadcastState::Live);
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use headwater_media::codec::{Resolution, h264};
+use headwater_media::event::Content;
 use headwater_media::scte35::{Cue, CueError};
 use headwater_media::{Broadcast, Codec, Epoch, Labels, MediaKind, MediaTime, SessionId, WallTime};
 use parking_lot::Mutex;
@@ -15,6 +16,7 @@ use super::core::{NO_PARAMETER_SETS, StreamCore};
 use super::cue::{CueObserver, PlacedCue};
 use super::pause_buffer::{PauseBuffer, Step};
 use super::types::{EndReason, PushError, RawFrame, TrackId};
+use crate::events::{EventReceipt, EventRefusal, When};
 use crate::ownership::PauseDetector;
 
 /// Retry interval for a keyframe that is due.
@@ -239,6 +241,29 @@ impl Publisher {
         if let (Some((at, date)), Some(on_cue)) = (placed, &self.on_cue) {
             on_cue(self.broadcast.name(), PlacedCue { cue, at, date });
         }
+    }
+
+    /// Adds an event; a time in `when` is on the publisher's timeline. A refusal becomes a warning.
+    #[doc(hidden)]
+    pub fn event(&self, content: Content, when: When, now: WallTime) {
+        drop(self.try_event(content, when, now));
+    }
+
+    /// Like [`Self::event`], for a protocol that can answer.
+    #[doc(hidden)]
+    pub fn try_event(
+        &self,
+        content: Content,
+        when: When,
+        now: WallTime,
+    ) -> Result<EventReceipt, EventRefusal> {
+        self.core.lock().post_of_publisher(self.epoch, content, when, now)
+    }
+
+    /// Says when the frame with this `pts` was captured, by the encoder's own clock.
+    #[doc(hidden)]
+    pub fn note_encoder_clock(&self, pts: MediaTime, captured: WallTime) {
+        self.core.lock().note_encoder_clock(self.epoch, captured.0.saturating_sub(pts.micros()));
     }
 
     /// Warns of an SCTE-35 section that cannot be used.

@@ -65,6 +65,8 @@ pub(super) struct SourceClock {
     /// Number of jumps of the publisher's clock; tracks that jump together count once.
     jumped: u32,
     drift: Drift,
+    /// How long before their arrival frames count as captured.
+    pub(super) delay: i64,
 }
 
 #[derive(Debug, Default)]
@@ -135,7 +137,7 @@ impl SourceClock {
             wall_slew: slew,
             burst: false,
         };
-        Self { zero, tracks: Vec::new(), jumps: VecDeque::new(), jumped: 0, drift }
+        Self { zero, tracks: Vec::new(), jumps: VecDeque::new(), jumped: 0, drift, delay: 0 }
     }
 
     pub(super) fn add_track(&mut self, kind: MediaKind) {
@@ -301,7 +303,7 @@ impl SourceClock {
 
     /// Wall-clock time of a position on the broadcast's timeline.
     pub(super) fn wall(&self, micros: i64) -> WallTime {
-        self.zero.plus_micros(micros.saturating_add(self.drift.wall_slew))
+        self.zero.plus_micros(micros.saturating_add(self.drift.wall_slew - self.delay))
     }
 }
 

@@ -262,6 +262,7 @@ impl Streams {
         };
         // An adopted broadcast needs this too: it is empty if the pull began after the owner died.
         core.inherit(heritage);
+        core.use_settings(Arc::clone(&self.shared.event_settings));
         let clock = (self.shared.clock, Arc::clone(&self.shared.pause_detector));
         let transcoded = TranscodedTracks::new(core.broadcast().clone(), clock, transcoded);
         Published::new(core, transcoded, now)

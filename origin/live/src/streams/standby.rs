@@ -118,6 +118,7 @@ impl Streams {
         let (options, epoch) = (&self.shared.options, Epoch(1));
         let broadcast = Broadcast::new(name.clone(), BusLimits { window: WINDOW, ..options.bus });
         let mut core = StreamCore::new(broadcast, options.ingest.clone());
+        core.use_limits(self.shared.event_settings.read().limits);
         let grant = Grant {
             epoch,
             first_group: GroupSeq(0),

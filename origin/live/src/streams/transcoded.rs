@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use headwater_media::broadcast::AddTrackError;
 use headwater_media::bus::WriteError;
+use headwater_media::event::Events;
 use headwater_media::handover::Cut;
 use headwater_media::{
     Broadcast, Epoch, Frame, GroupHeader, GroupSeq, MediaKind, TrackName, TrackWriter,
@@ -266,10 +267,16 @@ impl TranscodedWriter {
     /// # Errors
     /// See [`TrackWriter::append`].
     pub fn append(&self, frame: Frame) -> Result<(), WriteError> {
+        self.append_with(frame, Events::default())
+    }
+
+    /// Like [`Self::append`], with the frame's events.
+    #[doc(hidden)]
+    pub fn append_with(&self, frame: Frame, events: Events) -> Result<(), WriteError> {
         let append = |output: &mut Output, since: Option<Epoch>| {
             let writer =
                 output.writer.as_mut().filter(|it| since.is_some() && it.current().is_some());
-            writer.map_or(Ok(()), |writer| writer.append(frame))
+            writer.map_or(Ok(()), |writer| writer.append_with(frame, events, None))
         };
         self.with(append).unwrap_or(Ok(()))
     }

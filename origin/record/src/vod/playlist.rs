@@ -8,6 +8,7 @@ use futures_util::TryStreamExt as _;
 use headwater_access::shares::Turn;
 use headwater_http::body_guard::guarded;
 use headwater_http::{Problem, params};
+use headwater_media::captions::webvtt;
 use http::Method;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 
@@ -26,30 +27,58 @@ const PLAYLIST: &str = "application/vnd.apple.mpegurl";
 struct Wanted {
     /// `None` for the multivariant playlist.
     track: Option<Track>,
+    /// For the playlist of the captions that the track carries.
+    language: Option<String>,
     /// What that puts before and after the names of the media playlists.
     folder: String,
     query: String,
+    is_video_only: bool,
     progress: Progress,
     turn: Turn,
 }
 
 impl Wanted {
-    fn multivariant(&self, survey: &Survey) -> Option<String> {
-        multivariant(survey, |track| format!("{}{track}.m3u8?{}", self.folder, self.query))
+    fn multivariant(&self, mut survey: Survey) -> Option<String> {
+        survey.0.retain(|track, _| *track == Track::VIDEO || !self.is_video_only);
+        let uri =
+            |name: &dyn std::fmt::Display| format!("{}{name}.m3u8?{}", self.folder, self.query);
+        let (leader, found) = survey.0.first_key_value()?;
+        let text = multivariant(&survey, |track| uri(&track))?;
+        Some(
+            found
+                .captions
+                .add_to_playlist(text, false, |language| uri(&format!("{leader}~{language}"))),
+        )
     }
+}
+
+/// Whole lines of a media playlist, or with a language those of its captions.
+fn in_language(lines: String, language: Option<&str>) -> String {
+    language.map(|language| webvtt::playlist(&lines, &format!("~{language}.vtt"))).unwrap_or(lines)
 }
 
 pub(super) async fn respond(visit: &Visit<'_>, archive: Arc<Archive>) -> Result<Response, Problem> {
     let target = &visit.target;
     let (selection, query) = target::select(visit.recordings, target, visit.parts)?;
-    let track = match target.file.strip_suffix(".m3u8").and_then(Track::parse) {
+    let (name, language) =
+        target::split_language(target.file.strip_suffix(".m3u8").unwrap_or_default());
+    let track = match Track::parse(name) {
         _ if target.is_multivariant() => None,
         Some(track) if target.inward.is_none() => Some(track),
         _ => return Err(nothing_stored()),
     };
     let folder = folder(visit).await?;
     let turn = visit.limits.turn(visit.client).await?;
-    let wanted = Wanted { track, folder, query, progress: Progress::of(visit, selection), turn };
+    let language = language.map(str::to_owned);
+    let wanted = Wanted {
+        track,
+        language,
+        folder,
+        query,
+        is_video_only: is_beside(visit),
+        progress: Progress::of(visit, selection),
+        turn,
+    };
     let files = visit.select(&archive, selection, &wanted.turn).await?;
     let share = visit.memory().for_requests().share;
     let body = match selection {
@@ -83,10 +112,10 @@ async fn at_once(
         memory.resize(&mut claim, timeline.memory() + timeline.playlist_bytes_max())?;
         let text = match wanted.track {
             Some(track) => timeline.playlist_of(track, wanted.progress.is_complete(&timeline)),
-            None => wanted.multivariant(&Survey::of(&timeline)),
+            None => wanted.multivariant(Survey::of(&timeline)),
         };
         drop(timeline);
-        let text = text.ok_or_else(nothing_stored)?;
+        let text = in_language(text.ok_or_else(nothing_stored)?, wanted.language.as_deref());
         claim.shrink_to(text.len() as u64);
         Ok(guarded(Body::from(text), Held { _turn: wanted.turn, _memory: Some(claim) }))
     };
@@ -112,13 +141,21 @@ async fn by_windows(
     let survey = Survey::read(&archive, &windows).await.map_err(not_served)?;
     let body = match wanted.track {
         Some(track) => LongPlaylist::new(windows, &survey, track, is_complete).map(|playlist| {
-            Body::from_stream(playlist.read(archive).inspect_err(|error| {
+            let language = wanted.language.clone();
+            let text =
+                playlist.read(archive).map_ok(move |lines| in_language(lines, language.as_deref()));
+            Body::from_stream(text.inspect_err(|error| {
                 tracing::warn!(%error, "a playlist ends early: its recording cannot be read");
             }))
         }),
-        None => wanted.multivariant(&survey).map(Body::from),
+        None => wanted.multivariant(survey).map(Body::from),
     };
     Ok(guarded(body.ok_or_else(nothing_stored)?, Held { _turn: wanted.turn, _memory: Some(claim) }))
+}
+
+/// Whether a player asks for the video alone, to show it beside its stream.
+fn is_beside(visit: &Visit<'_>) -> bool {
+    params::flag(visit.parts, "replay")
 }
 
 /// The folder for the URIs of a multivariant playlist, with the viewer's pass.
@@ -132,7 +169,10 @@ async fn folder(visit: &Visit<'_>) -> Result<String, Problem> {
     if visit.viewer.has_counted_sessions() && params::query(visit.parts, "preload").is_some() {
         return Err(not_preloaded());
     }
-    let pass = visit.context.access.start_playback(&visit.viewer).await;
+    let pass = match is_beside(visit) {
+        true => visit.context.access.start_playback_beside(&visit.viewer).await,
+        false => visit.context.access.start_playback(&visit.viewer).await,
+    };
     let pass = pass.map_err(|refusal| visit.refused(&refusal))?;
     Ok(pass.map_or(inward.into(), |pass| format!("{inward}~{pass}/")))
 }

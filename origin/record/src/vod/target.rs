@@ -8,7 +8,7 @@ use headwater_http::params;
 use std::time::Duration;
 
 use crate::{RecordingId, Selection};
-use headwater_media::{StreamName, WallTime};
+use headwater_media::{Language, StreamName, WallTime};
 use http::request::Parts;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
@@ -67,6 +67,12 @@ impl<'a> Target<'a> {
     pub(super) fn is_multivariant(&self) -> bool {
         matches!(self.file, "index.m3u8" | "clip.m3u8" | "dvr.m3u8")
     }
+}
+
+/// Splits the language of captions off a name such as `video~en`.
+pub(super) fn split_language(name: &str) -> (&str, Option<&str>) {
+    let split = name.split_once('~').filter(|(_, language)| Language::parse(language).is_some());
+    split.map_or((name, None), |(name, language)| (name, Some(language)))
 }
 
 /// What the request selects, and the query that selects the same.

@@ -75,7 +75,10 @@ fn name<B>(call: &Call<B>, what: &str, max: usize) -> Result<String, Problem> {
 }
 
 /// The room, if the caller is an operator or may moderate it.
-async fn moderated<B>(rooms: &RoomService, call: &Call<B>) -> Result<StreamName, Problem> {
+pub(super) async fn moderated<B>(
+    rooms: &RoomService,
+    call: &Call<B>,
+) -> Result<StreamName, Problem> {
     let room = call.stream()?;
     let Err(refusal) = call.allow(Right::Admin).await else { return Ok(room) };
     let may_moderate = refusal.status() == StatusCode::FORBIDDEN

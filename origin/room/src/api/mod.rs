@@ -3,6 +3,7 @@
 mod bodies;
 mod changes;
 mod reading;
+mod replays;
 mod sale;
 
 use std::sync::Arc;
@@ -26,6 +27,7 @@ const PRODUCT: &str = "/api/v1/rooms/{stream}/-/product";
 const MESSAGE: &str = "/api/v1/rooms/{stream}/-/messages/{cursor}";
 const BAN: &str = "/api/v1/rooms/{stream}/-/bans/{subject}";
 const SLOW_MODE: &str = "/api/v1/rooms/{stream}/-/slow-mode";
+const REPLAYS: &str = "/api/v1/rooms/{stream}/-/replays";
 /// The statuses with which a room refuses a change.
 const REFUSALS: &[u16] = &[404, 409, 413];
 const KEY_BYTES_MAX: usize = 255;
@@ -102,6 +104,8 @@ pub(crate) fn add(rooms: Arc<RoomService>, api: &mut Api) {
     let summary =
         "Sets the least time between a subject's chat messages. Needs `moderate` or `admin`";
     for_moderators(api.add((Method::PUT, SLOW_MODE), "setSlowMode", summary, set_slow_mode));
+    let summary = "Starts a replay for all listeners. Needs `moderate` or `admin`";
+    for_moderators(api.add((Method::POST, REPLAYS), "startReplay", summary, replays::start));
 }
 
 /// Moderators work from the customer's pages, with a token for the room.

@@ -29,6 +29,18 @@ pub(crate) enum Post {
     Upvote { author: Author, question: Cursor },
     Reactions(BTreeMap<String, u64>),
     Delete(Cursor),
+    Replay(Replay),
+}
+
+/// A replay that a director starts for all listeners.
+#[derive(Clone, Debug, Serialize, Deserialize, schemars::JsonSchema)]
+pub(crate) struct Replay {
+    /// A capture time, in milliseconds since 1970.
+    pub(crate) from: u64,
+    pub(crate) to: u64,
+    /// Null for the one that each viewer watches.
+    pub(crate) angle: Option<String>,
+    pub(crate) rate: f64,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -273,6 +285,11 @@ impl Host {
             Post::Reactions(counts) => counts
                 .into_iter()
                 .for_each(|(name, count)| count_reaction(&mut self.reactions, name, count)),
+            Post::Replay(replay) => {
+                let mut body = json!({ "kind": "replay" });
+                crate::message::merge(&mut body, json!(replay));
+                self.send(feed, Effect::Passing, body, now);
+            }
             Post::Delete(cursor) => {
                 let is_chat = feed
                     .get(cursor.position)

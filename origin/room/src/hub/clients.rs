@@ -291,6 +291,23 @@ impl Hub {
         self.post(room, Post::Delete(message)).await.map(drop)
     }
 
+    /// Starts a replay for the room's listeners.
+    pub(crate) async fn replay(
+        &self,
+        room: &StreamName,
+        replay: crate::host::Replay,
+    ) -> Result<(), Refused> {
+        let Some(host) = self.host_of(room).filter(|host| *host != self.node.id()) else {
+            return self.post(room, Post::Replay(replay)).await.map(drop);
+        };
+        // Not in a batch, all of which an older host would refuse.
+        let call = Call::PostHere(vec![(room.clone(), Post::Replay(replay))]);
+        let posted: Vec<Posted> = super::calls::ask(&*self.node, Some(host), &call)
+            .await
+            .map_err(Refused::unavailable)?;
+        posted.into_iter().try_for_each(|posted| posted.map(drop))
+    }
+
     /// Passes a post to the room's host.
     pub(super) async fn post(&self, room: &StreamName, post: Post) -> Posted {
         let host = self.host_of(room).ok_or_else(|| Refused::unavailable("no origin is ready"))?;

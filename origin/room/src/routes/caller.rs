@@ -52,7 +52,7 @@ impl Caller {
     /// Whether the room takes guests.
     pub(super) fn may_be_guest(&self, rooms: &RoomService) -> bool {
         let config = rooms.context.config();
-        rooms.demo.get() == Some(&self.room)
+        rooms.demo.lock().contains(&self.room)
             || config.section::<Rooms>().guests.iter().any(|pattern| pattern.matches(&self.room))
     }
 

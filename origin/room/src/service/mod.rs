@@ -9,7 +9,7 @@ use axum::Router;
 use axum::body::Bytes;
 use headwater_access::AccessRequest;
 use headwater_cluster::command::Role;
-use headwater_context::meeting::{Clips, Events, RelayTree};
+use headwater_context::meeting::{Clips, Events, RelayTree, Scenes};
 use headwater_context::{Capability, Context};
 use headwater_http::api::Api;
 use headwater_media::StreamName;
@@ -30,10 +30,11 @@ pub struct RoomService {
     pub hub: Arc<Hub>,
     /// Empty on a relay.
     replica: Arc<Replica>,
-    /// The demo's room, which takes guests.
-    pub(crate) demo: OnceLock<StreamName>,
+    /// The demo's rooms, which take guests.
+    pub(crate) demo: parking_lot::Mutex<Vec<StreamName>>,
     cluster_tag: OnceLock<String>,
     pub(crate) clips: Arc<dyn Clips>,
+    pub(crate) scenes: Arc<dyn Scenes>,
     pub(crate) pages: SalePages,
 }
 
@@ -43,6 +44,7 @@ impl RoomService {
         context: &Arc<Context>,
         replica: Arc<Replica>,
         (tree, events, clips): (Arc<dyn RelayTree>, Arc<dyn Events>, Arc<dyn Clips>),
+        scenes: Arc<dyn Scenes>,
         pages: SalePages,
     ) -> Arc<Self> {
         let own = (context.cluster.role() == Role::Origin).then(|| Arc::clone(&replica));
@@ -57,16 +59,22 @@ impl RoomService {
             context: Arc::clone(context),
             hub,
             replica,
-            demo: OnceLock::new(),
+            demo: Default::default(),
             cluster_tag: OnceLock::new(),
             clips,
+            scenes,
             pages,
         })
     }
 
+    /// Lets guests into a room of the demo.
+    pub fn open_to_guests(&self, room: StreamName) {
+        self.demo.lock().push(room);
+    }
+
     /// Opens a room to guests, and returns the work of running the demo's sale in it.
     pub fn demo_sale(&self, room: StreamName) -> impl Future<Output = ()> + use<> {
-        self.demo.get_or_init(|| room.clone());
+        self.open_to_guests(room.clone());
         crate::demo::run(Arc::clone(&self.hub), room)
     }
 

@@ -1,6 +1,7 @@
 //! Reads FLV as a file, which is how servers send it by HTTP.
 
 use bytes::{Buf as _, BytesMut};
+use headwater_media::WallTime;
 
 use super::LIMITS;
 use crate::flv::{split_tag, tag_header};
@@ -41,7 +42,7 @@ impl FlvReader {
                 _ if body.is_empty() => None,
                 kind::VIDEO => Some(Event::Video(tag.timestamp, body)),
                 kind::AUDIO => Some(Event::Audio(tag.timestamp, body)),
-                _ => self.session.script_tag(&body),
+                _ => self.session.script_tag(tag.timestamp, &body),
             };
             if event.is_some() {
                 return event;
@@ -49,8 +50,8 @@ impl FlvReader {
         }
     }
 
-    /// Hands over the ad cues since the last call.
-    pub fn pass_cues(&mut self, ingest: &FlvIngest) {
-        ingest.pass_cues(self.session.take_cues());
+    /// Hands over the ad cues and events since the last call.
+    pub fn pass_data(&mut self, ingest: &FlvIngest, now: WallTime) {
+        ingest.pass_data(self.session.take_data(), now);
     }
 }

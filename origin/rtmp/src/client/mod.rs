@@ -10,7 +10,7 @@ mod tags;
 mod tests;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
-use headwater_media::{Codec, Frame, MediaKind, TrackConfig};
+use headwater_media::{Codec, Frame, MediaKind, TrackConfig, WallTime};
 
 pub use self::address::Address;
 pub use self::file::FlvReader;
@@ -128,9 +128,9 @@ impl Client {
         }
     }
 
-    /// Hands over the ad cues since the last call.
-    pub fn pass_cues(&mut self, ingest: &FlvIngest) {
-        ingest.pass_cues(self.session.take_cues());
+    /// Hands over the ad cues and events since the last call.
+    pub fn pass_data(&mut self, ingest: &FlvIngest, now: WallTime) {
+        ingest.pass_data(self.session.take_data(), now);
     }
 
     /// The [`four_cc`] of each codec that the server says it takes.
@@ -294,6 +294,16 @@ impl Client {
         self.configure(codec, dts as u32);
         let tag = tags::tag(codec, frame.keyframe, Some(pts - dts), &frame.payload);
         self.send(message_kind(codec), dts as u32, tag);
+    }
+
+    /// Publishes an event, before the frame that carries it.
+    #[doc(hidden)]
+    pub fn write_event(&mut self, event: &headwater_media::event::Event, frame: &Frame) {
+        let zero = *self.zero.get_or_insert(frame.dts.micros());
+        let timestamp = (event.due.max(frame.dts.micros()) - zero).max(0) / 1_000;
+        if let Some(message) = crate::data::write(&event.content) {
+            self.send(kind::DATA_AMF0, timestamp as u32, message);
+        }
     }
 
     fn configure(&mut self, codec: &Codec, timestamp: u32) {

@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use futures_util::future::select_all;
 use headwater_live::clock::Clock;
+use headwater_live::events::When;
 use headwater_live::ingest::{PlacedCue, Publisher, PushError, RawFrame, TrackId};
 use headwater_live::streams::TRANSCODED_TRACKS;
 use headwater_media::bus::{Cursor, Item, Start};
+use headwater_media::event::{Events, Format, SentEvents};
 use headwater_media::{
     Broadcast, ClockRate, Codec, Frame, GroupSeq, MediaTime, Track, TrackConfig, WallTime,
 };
@@ -47,14 +49,19 @@ struct Input {
 }
 
 impl Input {
-    /// A frame, with its arrival and its configuration.
-    fn next(&mut self) -> Option<(Frame, Option<WallTime>, Arc<TrackConfig>)> {
+    /// A frame, with its events, its arrival and its configuration.
+    fn next(&mut self) -> Option<(Frame, Events, Option<WallTime>, Arc<TrackConfig>)> {
         loop {
             match self.cursor.try_next()? {
                 Item::Group { group, .. } => self.config = Some(Arc::clone(&group.header().config)),
                 Item::Frame(entry) => {
                     let arrival = entry.slot()?.arrived();
-                    return Some((entry.frame()?.clone(), arrival, self.config.clone()?));
+                    return Some((
+                        entry.frame()?.clone(),
+                        entry.events(),
+                        arrival,
+                        self.config.clone()?,
+                    ));
                 }
                 Item::GroupEnd(_) => {}
                 Item::End => return None,
@@ -71,6 +78,7 @@ pub(super) async fn forward(
     clock: Clock,
 ) -> Result<Infallible, PushError> {
     let mut inputs: Vec<Input> = Vec::new();
+    let mut sent = SentEvents::default();
     while cues.try_recv().is_ok() {}
     loop {
         if let Some(reason) = publisher.reason() {
@@ -89,7 +97,17 @@ pub(super) async fn forward(
             frames.extend(std::iter::from_fn(|| input.next()).map(|next| (index, next)));
         }
         frames.sort_by_key(|(_, (frame, ..))| frame.dts.micros());
-        for (index, (frame, arrival, config)) in frames {
+        for (index, (frame, events, arrival, config)) in frames {
+            // The stream decodes closed captions itself.
+            for event in events
+                .iter()
+                .filter(|event| event.content.format != Format::Screen && sent.insert(event.id))
+            {
+                // State keeps its time, so that it does not replace what the stream has got since.
+                let when =
+                    if event.is_repeat { When::Date(event.at) } else { When::Time(event.due) };
+                publisher.event(event.content.clone(), when, clock.now());
+            }
             let input = &mut inputs[index];
             if input
                 .configured

@@ -15,6 +15,7 @@ use headwater_context::Context;
 use headwater_live::layers::{keeps_up, keeps_up_with};
 use headwater_media::codec::aac::AacConfig;
 use headwater_media::codec::silence::Silence;
+use headwater_media::event::{Event, Events, SentEvents};
 use headwater_media::{
     Broadcast, BroadcastState, BroadcastWatch, ClockRate, Codec, ConfigVersion, Cursor, Frame,
     Item, MediaDuration, MediaKind, MediaTime, PartPlan, Start, Track, TrackConfig,
@@ -59,6 +60,8 @@ struct Input {
     /// That of the group being read.
     config: Option<Arc<TrackConfig>>,
     next: Option<Configured>,
+    /// Those of `next`.
+    events: Events,
     can_decode: bool,
     /// The last frame's decode time, and its end.
     sent: Option<(i64, MediaTime)>,
@@ -90,7 +93,10 @@ impl Input {
                         self.read(successor, Start::At(group.seq(), 0));
                     }
                 }
-                Item::Frame(entry) => self.take(entry.frame()?),
+                Item::Frame(entry) => {
+                    self.take(entry.frame()?);
+                    self.events = entry.events();
+                }
                 Item::GroupEnd(_) => {}
                 Item::End => self.reading = None,
             }
@@ -136,6 +142,8 @@ pub(super) struct Feed<'a> {
     video: Input,
     audio: Input,
     next_check: Instant,
+    events: Events,
+    sent_events: SentEvents,
 }
 
 impl<'a> Feed<'a> {
@@ -155,6 +163,8 @@ impl<'a> Feed<'a> {
             video: Input::default(),
             audio: Input::default(),
             next_check: Instant::now(),
+            events: Events::default(),
+            sent_events: SentEvents::default(),
         }
     }
 
@@ -257,6 +267,7 @@ impl<'a> Feed<'a> {
             let (frame, config) = input.next.take()?;
             if input.continues_with(&config) {
                 input.count(&frame);
+                self.events = std::mem::take(&mut input.events);
                 return Some((frame, config));
             }
             if self.chooser.takes(&config.codec) {
@@ -265,6 +276,12 @@ impl<'a> Feed<'a> {
             // The next check finds the transcoded track.
             (input.reading, self.next_check) = (None, Instant::now() + CHECK_INTERVAL / 10);
         }
+    }
+
+    /// The events of the frame that [`Self::next`] has returned, without those that the target has had.
+    pub(super) fn take_events(&mut self) -> Vec<Event> {
+        let events = std::mem::take(&mut self.events);
+        events.iter().filter(|event| self.sent_events.insert(event.id)).cloned().collect()
     }
 
     /// A silent frame, if audio is needed before the next video frame and the stream has none.

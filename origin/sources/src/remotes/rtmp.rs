@@ -139,7 +139,7 @@ pub(super) async fn pull(sources: &Sources, connection: &Connection) -> anyhow::
                 break anyhow!("the source has ended");
             }
             ingest.handle(event, clock.now()).map_err(ingest_failure)?;
-            link.client.pass_cues(&ingest);
+            link.client.pass_data(&ingest, clock.now());
             deadline = Instant::now() + TIMEOUT;
         }
         let received = std::mem::take(&mut link.received) as u64;
@@ -195,7 +195,12 @@ async fn send(mut link: Link<'_>, mut feed: Feed<'_>) -> anyhow::Result<()> {
             biased;
             read = link.read() => read?,
             next = feed.next() => match next {
-                Some((frame, config)) => link.client.write(&frame, &config.codec),
+                Some((frame, config)) => {
+                    for event in feed.take_events() {
+                        link.client.write_event(&event, &frame);
+                    }
+                    link.client.write(&frame, &config.codec);
+                }
                 None => break,
             },
         }

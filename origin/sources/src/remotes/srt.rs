@@ -86,9 +86,10 @@ pub(super) async fn push(
         Codec::H264(_) | Codec::H265(_) | Codec::Aac(_) | Codec::Opus(_) => Fit::Takes,
         _ => Fit::Refuses,
     };
-    let mut feed = Feed::new(&sources.context, connection, broadcast, Needs::new(fit));
+    let mut feed = Feed::new(&sources.context, connection, broadcast.clone(), Needs::new(fit));
     let tracks = keeping_alive(&mut remote, feed.tracks()).await??;
     let mut muxer = Muxer::new(tracks.iter().map(|config| &**config))?;
+    broadcast.tracks().iter().for_each(|track| muxer.expect_events_of(track));
     connection.connected();
     let mut packets = BytesMut::new();
     loop {
@@ -104,6 +105,7 @@ pub(super) async fn push(
         };
         let Some((frame, config)) = next else { break };
         let track = tracks.iter().position(|track| track.codec.kind() == config.codec.kind());
+        muxer.push_events(&feed.take_events(), &mut packets);
         match muxer.push(track.unwrap_or(0), &frame, &config, &mut packets) {
             Ok(()) => remote.send(&packets.split().freeze()).map_err(failure)?,
             Err(error @ (MuxError::NalUnits | MuxError::FrameSize(_))) => {

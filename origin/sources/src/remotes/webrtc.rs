@@ -11,7 +11,7 @@ use headwater_media::codec::nal::length_prefixed_to_annex_b;
 use headwater_media::{Broadcast, Codec, Frame, Start};
 use headwater_sfu::{Client, PublisherSink as _};
 use headwater_tls::HttpsClient;
-use headwater_whip::WhipSink;
+use headwater_whip::{WhipSink, events};
 use http::header::{AUTHORIZATION, CONTENT_TYPE, LOCATION};
 use http::{Method, Request, Response, StatusCode};
 use tokio::time::timeout;
@@ -42,6 +42,13 @@ impl Resource {
             .iter()
             .fold(request, |request, value| request.header(AUTHORIZATION, value))
             .body(sdp)
+    }
+
+    /// Whether the server has the data channel for events. One that does not say so in time has not.
+    async fn has_events(&self, url: &Url) -> bool {
+        let Ok(request) = self.request(Method::OPTIONS, url, Bytes::new()) else { return false };
+        let answer = timeout(TIMEOUT / 4, self.http.send(request)).await;
+        matches!(answer, Ok(Ok(answer)) if answer.headers().contains_key(events::CHANNEL_HEADER))
     }
 
     async fn create(&mut self, mut url: Url, offer: Bytes) -> anyhow::Result<Response<Bytes>> {
@@ -100,8 +107,11 @@ async fn connect(
     let authorization = web::basic_login(&remote.url).or(bearer);
     let connect = async {
         let (local, clock) = (local_address(&url).await?, sources.context.clock);
-        let (mut client, mut offer) = Client::offer(local, sends, clock.now()).await?;
         let mut resource = Resource { http, authorization, url: None };
+        let (mut client, mut offer) = match resource.has_events(&url).await {
+            true => Client::offer_with_events(local, sends, clock.now()).await?,
+            false => Client::offer(local, sends, clock.now()).await?,
+        };
         let mut response = resource.create(url.clone(), offer.into()).await?;
         // MediaMTX needs G.711 even for a stream without audio. Others might prefer it to Opus.
         if !sends && OFFER_REFUSALS.contains(&response.status()) {
@@ -159,6 +169,9 @@ pub(super) async fn pull(sources: &Sources, connection: &Connection) -> anyhow::
             ensure!(sink.frame(frame).is_ok(), "the source's frames are refused");
             heard = Instant::now();
         }
+        while let Some(message) = client.poll_message() {
+            sink.event_of_source(&message);
+        }
         let silence = if has_g711 {
             "the source sends only G.711: pull it by RTSP"
         } else {
@@ -187,13 +200,25 @@ pub(super) async fn push(
     feed.tracks().await?;
     // Servers give up on a track that does not begin soon.
     feed.first_frame().await;
-    let (mut client, _, _resource) = connect(sources, connection, true).await?;
+    let (mut client, answer, _resource) = connect(sources, connection, true).await?;
+    let has_channel = answer.contains("m=application");
     connection.connected();
     loop {
+        while let Some(answer) = client.poll_message() {
+            connection.note(
+                "events",
+                events::refusal_in(&answer)
+                    .map(|why| format!("the target refuses an event: {why}")),
+            );
+        }
         tokio::select! {
             turn = client.turn() => turn?,
             next = feed.next() => {
                 let Some((frame, config)) = next else { return Ok(()) };
+                let due = if has_channel { feed.take_events() } else { Vec::new() };
+                for message in due.iter().filter_map(events::message_for_target) {
+                    client.send_message(message);
+                }
                 let data = payload(&frame, &config.codec)?;
                 client.write(config.codec.kind(), (frame.pts, frame.capture), data)?;
             }

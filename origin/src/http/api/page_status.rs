@@ -9,6 +9,8 @@ use headwater_http::{Problem, params};
 use std::net::SocketAddr;
 
 use headwater_access::{Access, Action, Grant, Offer, Protocol};
+use headwater_context::meeting::Scenes as _;
+use headwater_media::captions::CaptionTracks;
 use headwater_media::{Broadcast, MediaKind, StreamName, Track, TrackName};
 use headwater_webrtc::WebRtcSection;
 use http::request::Parts;
@@ -20,11 +22,14 @@ pub(in crate::http) struct PageStatus {
     state: Option<&'static str>,
     /// The clock of the stream's owner, which dates its frames.
     time: String,
-    /// `[play] target_latency`.
+    /// `[play] target_latency`, or what its angles need.
     target_latency_ms: Option<u128>,
     has_video: bool,
     /// Those of the audio tracks, the default first.
     languages: Vec<String>,
+    captions: CaptionTracks,
+    /// The streams of its `[[angles]]`.
+    angles: Vec<StreamName>,
     /// The start of the running recording, back to which a player may rewind.
     recorded_from: Option<String>,
     /// Until the request's credentials expire.
@@ -112,10 +117,15 @@ pub(in crate::http) async fn get(
     let broadcast = app.streams.get(stream);
     let tracks = broadcast.as_ref().map(Broadcast::tracks).unwrap_or_default();
     let owner_ahead_micros = tracks.first().map_or(0, Track::clock_ahead_micros);
-    let target = site.context.config().target_latency(stream);
+    let target = site.context.target_latency(stream);
     let named = site.named().filter(|_| Access::check_recordings(&grant).is_ok());
     let recorded_from = named.and_then(|named| named.recordings.running_since(stream));
+    let sports = site.named().map(|named| &named.sports);
+    let mut captions = sports.map(|sports| sports.captions_of(stream)).unwrap_or_default();
+    captions.merge(&broadcast.as_ref().map(CaptionTracks::of).unwrap_or_default());
     Ok(Json(PageStatus {
+        captions,
+        angles: sports.map(|sports| sports.angles_of(stream)).unwrap_or_default(),
         languages: languages(&tracks),
         recorded_from: recorded_from.map(|time| time.to_rfc3339_millis()),
         access_left_ms: left_ms(app, &grant),

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use headwater_media::event::Events;
 use headwater_media::{Frame, Group};
 
 /// Maximum time a frame waits for earlier frames of other tracks. Encoders interleave within a few
@@ -17,6 +18,7 @@ const QUEUE_FRAMES_MAX: usize = 256;
 #[derive(Clone, Debug)]
 pub(super) struct QueuedFrame {
     pub(super) frame: Frame,
+    pub(super) events: Events,
     pub(super) group: Arc<Group>,
     /// Whether it starts its group.
     pub(super) first: bool,
@@ -121,7 +123,12 @@ mod tests {
             capture: WallTime(0),
             payload: Bytes::new(),
         };
-        QueuedFrame { frame, group: crate::play::tests::group(), first: false }
+        QueuedFrame {
+            frame,
+            events: Events::default(),
+            group: crate::play::tests::group(),
+            first: false,
+        }
     }
 
     fn drain(interleaver: &mut Interleaver, now: Instant) -> Vec<(usize, i64)> {

@@ -2,11 +2,13 @@
 //! subtracted from timestamps, short gaps are filled with silence, and long ones restart the
 //! timeline.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use headwater_live::streams::TranscodedWriter;
 use headwater_media::codec::CodecError;
+use headwater_media::event::Events;
 use headwater_media::{
     ClockRate, ConfigVersion, DiscontinuitySeq, Frame, GroupHeader, Item, MediaDuration, MediaTime,
     PartPlan, TrackConfig,
@@ -29,6 +31,9 @@ const DRIFT_STEP_SAMPLES: u64 = 336;
 /// Stretch by at most 1 %, which is inaudible.
 const STRETCH_DIVISOR: i64 = 100;
 
+/// Source frames whose events wait for an output packet. More come only while none can be written.
+const EVENT_FRAMES_MAX: usize = 256;
+
 /// Why some audio was lost. The bridge continues.
 #[derive(Debug, Error)]
 #[non_exhaustive]
@@ -48,6 +53,8 @@ pub(super) struct Converter {
     chain: Option<Chain>,
     /// The newest source group whose output group has not started yet.
     next: Option<GroupHeader>,
+    /// Those of each source frame, until an output packet takes them.
+    events: VecDeque<Events>,
 }
 
 /// The decoder and encoder for one source configuration, and their timeline positions.
@@ -88,7 +95,7 @@ impl Converter {
         writer: TranscodedWriter,
         options: AudioOptions,
     ) -> Self {
-        Self { target, writer, options, chain: None, next: None }
+        Self { target, writer, options, chain: None, next: None, events: VecDeque::new() }
     }
 
     /// Processes the source's next item.
@@ -110,10 +117,13 @@ impl Converter {
                 self.end_reached_group();
                 Ok(())
             }
-            Item::Frame(frame) => match frame.frame() {
-                Some(frame) => self.convert(frame),
-                None => Ok(()),
-            },
+            Item::Frame(frame) => {
+                let Some(slot) = frame.slot() else { return Ok(()) };
+                if !slot.events().is_empty() && self.events.len() < EVENT_FRAMES_MAX {
+                    self.events.push_back(slot.events().clone());
+                }
+                self.convert(slot.frame())
+            }
             Item::GroupEnd(_) | Item::End => Ok(()),
         }
     }
@@ -190,15 +200,28 @@ impl Converter {
                 ..header
             })?;
         }
-        self.writer.append(Frame {
+        let frame = Frame {
             pts: start,
             dts: start,
             duration: MediaDuration::new(size, ClockRate::OPUS),
             keyframe: true,
             capture: source.capture,
             payload: Bytes::from(packet),
-        })?;
-        Ok(())
+        };
+        let events = self.take_events();
+        Ok(self.writer.append_with(frame, events)?)
+    }
+
+    /// The events for the next packet. Those of a new group wait for it, since its first frame has the state.
+    fn take_events(&mut self) -> Events {
+        let (mut taken, mut room) = (Vec::new(), headwater_media::event::FRAME_BYTES_MAX);
+        while let Some(events) =
+            self.events.pop_front_if(|events| self.next.is_none() && events.cost() <= room)
+        {
+            room -= events.cost();
+            taken.extend_from_slice(&events);
+        }
+        taken.into()
     }
 
     /// Ends the output group immediately if it already reaches the source's new group boundary.

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use fast_image_resize::Resizer;
 use headwater_live::streams::TranscodedWriter;
 use headwater_media::bus::FrameRef;
-use headwater_media::codec::{CodecError, h264};
+use headwater_media::codec::{CodecError, h264, sei};
 use headwater_media::{Codec, ConfigVersion, Frame, GroupHeader, PlannedRendition, TrackConfig};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
@@ -215,9 +215,10 @@ impl Encoding {
             self.setup.writer.begin_group(header)?;
         }
         let Some(&Frame { dts, duration, .. }) = timed.source.frame() else { return Ok(()) };
-        let (pts, capture, keyframe, payload) =
-            (timed.pts, timed.capture, unit.keyframe, unit.payload);
-        self.setup.writer.append(Frame { pts, dts, duration, keyframe, capture, payload })?;
+        let (pts, capture, keyframe) = (timed.pts, timed.capture, unit.keyframe);
+        let payload = sei::with_caption_data(unit.payload, &timed.captions);
+        let frame = Frame { pts, dts, duration, keyframe, capture, payload };
+        self.setup.writer.append_with(frame, timed.source.events())?;
         (self.written, self.failures) = (Some(timed.source), 0);
         Ok(())
     }

@@ -7,6 +7,7 @@
 use std::collections::VecDeque;
 
 use headwater_media::bus::FrameRef;
+use headwater_media::codec::sei;
 use headwater_media::{GroupSeq, MediaTime, WallTime};
 
 use super::raw_frame::RawFrame;
@@ -18,6 +19,9 @@ pub(super) fn position(frame: &FrameRef) -> Position {
     (frame.group.seq(), frame.index)
 }
 
+/// The closed captions of the source frame that is shown at the same time.
+type CaptionData = Vec<[u8; 3]>;
+
 /// A raw frame to encode.
 #[derive(Clone)]
 pub(super) struct TimedRawFrame {
@@ -25,6 +29,7 @@ pub(super) struct TimedRawFrame {
     pub(super) source: FrameRef,
     pub(super) pts: MediaTime,
     pub(super) capture: WallTime,
+    pub(super) captions: CaptionData,
     pub(super) raw_frame: RawFrame,
 }
 
@@ -34,7 +39,7 @@ pub(super) struct Timing {
     /// In decoding order.
     frames: VecDeque<FrameRef>,
     /// In display order.
-    times: VecDeque<(MediaTime, WallTime)>,
+    times: VecDeque<(MediaTime, WallTime, CaptionData)>,
     last: Option<RawFrame>,
 }
 
@@ -46,8 +51,9 @@ impl Timing {
     /// Notes a frame that the decoder gets.
     pub(super) fn add(&mut self, source: FrameRef) {
         let Some(frame) = source.frame() else { return };
-        let at = self.times.partition_point(|(pts, _)| pts.ticks() <= frame.pts.ticks());
-        self.times.insert(at, (frame.pts, frame.capture));
+        let at = self.times.partition_point(|(pts, ..)| pts.ticks() <= frame.pts.ticks());
+        let captions = sei::caption_data(&source.group.header().config.codec, &frame.payload);
+        self.times.insert(at, (frame.pts, frame.capture, captions));
         self.frames.push_back(source);
     }
 
@@ -58,13 +64,13 @@ impl Timing {
         ticks: i64,
         raw_frame: Option<RawFrame>,
     ) -> Vec<TimedRawFrame> {
-        let due = self.times.partition_point(|(pts, _)| pts.ticks() <= ticks);
+        let due = self.times.partition_point(|(pts, ..)| pts.ticks() <= ticks);
         let before = self.last.clone().or_else(|| raw_frame.clone());
         self.last = raw_frame.or_else(|| before.clone());
         let frames = self.frames.drain(..due).zip(self.times.drain(..due));
-        let timed = frames.filter_map(|(source, (pts, capture))| {
+        let timed = frames.filter_map(|(source, (pts, capture, captions))| {
             let raw_frame = if pts.ticks() == ticks { self.last.clone() } else { before.clone() }?;
-            Some(TimedRawFrame { source, pts, capture, raw_frame })
+            Some(TimedRawFrame { source, pts, capture, captions, raw_frame })
         });
         timed.collect()
     }

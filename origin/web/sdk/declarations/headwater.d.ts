@@ -15,6 +15,8 @@ declare const MESSAGES: {
 	"stream-ended": string;
 	"no-recording": string;
 	"no-rewind": string;
+	"no-replay": string;
+	"no-angle": string;
 	unreachable: string;
 	"media-unreachable": string;
 	overloaded: string;
@@ -40,10 +42,125 @@ export class PlayerError extends Error {
 	 * @type {string | null}
 	 */
 	url: string | null;
-	code: "not-allowed" | "access-unavailable" | "unreachable" | "bad-address" | "insecure-source" | "token-required" | "token-expired" | "token-invalid" | "no-token" | "payment-required" | "no-licence" | "kicked" | "unsupported" | "not-live" | "stream-ended" | "no-recording" | "no-rewind" | "media-unreachable" | "overloaded" | "playback-failed" | "autoplay-blocked" | "slow-connection" | "wrong-clock" | "no-answer" | "not-connected";
+	code: "not-allowed" | "access-unavailable" | "unreachable" | "bad-address" | "insecure-source" | "token-required" | "token-expired" | "token-invalid" | "no-token" | "payment-required" | "no-licence" | "kicked" | "unsupported" | "not-live" | "stream-ended" | "no-recording" | "no-rewind" | "no-replay" | "no-angle" | "media-unreachable" | "overloaded" | "playback-failed" | "autoplay-blocked" | "slow-connection" | "wrong-clock" | "no-answer" | "not-connected";
 	reason: string;
 }
 export type ErrorCode = keyof typeof MESSAGES;
+declare class Hold {
+	/** @param {HTMLVideoElement} video */
+	constructor(video: HTMLVideoElement);
+	get visible(): boolean;
+	/** Covers the video with its current frame. Call it before the source ends: afterwards the video is black. */
+	take(): void;
+	drop(): void;
+	#private;
+}
+type Rendition = {
+	/**
+	 * relative to the stream's, with the viewer's pass
+	 */
+	folder: string;
+	codec: string;
+	/**
+	 * 0 for audio
+	 */
+	width: number;
+	height: number;
+	/**
+	 * with the audio
+	 */
+	bitrate: number;
+	/**
+	 * empty if unknown
+	 */
+	language: string;
+};
+type RecordedTrack = {
+	/**
+	 * of its playlist on the node, with a query
+	 */
+	path: string;
+	/**
+	 * those of all tracks
+	 */
+	codecs: string[];
+	/**
+	 * 0 for audio
+	 */
+	height: number;
+	language: string;
+};
+type Segment = {
+	seq: number;
+	init: string;
+	/**
+	 * the date of its first frame's decode time, which is a frame or more before it is shown
+	 */
+	wall: number;
+	/**
+	 * empty until it is complete
+	 */
+	uri: string;
+	durationMs: number;
+	/**
+	 * how many are listed
+	 */
+	parts: number;
+	isIndependent: boolean;
+	isComplete: boolean;
+	isGap: boolean;
+};
+type Listing = {
+	segments: Segment[];
+	isComplete: boolean;
+};
+type Position = {
+	seq: number;
+	part: number;
+};
+type Playlist = {
+	segments: Segment[];
+	/**
+	 * the part that is being made; null once the stream has ended
+	 */
+	next: Position | null;
+	/**
+	 * capture time at the end of the newest part
+	 */
+	edge: number;
+	partMs: number;
+	segmentMs: number;
+	/**
+	 * the names of the stream's other renditions
+	 */
+	others: string[];
+};
+declare class Adaptation {
+	/** @type {number | null} */
+	throughput: number | null;
+	/**
+	 * Records a transfer. The wait for a part to be made does not count.
+	 * @param {number} bytes
+	 * @param {number} milliseconds
+	 * @param {number} at
+	 */
+	note(bytes: number, milliseconds: number, at: number): void;
+	/**
+	 * The rendition to play next.
+	 * @param {Rendition[]} allowed largest first, not empty
+	 * @param {Rendition | null} current
+	 * @param {number} now
+	 */
+	choose(allowed: Rendition[], current: Rendition | null, now: number): Rendition;
+	/**
+	 * @param {boolean} isForced whether the link could not carry the last rendition
+	 * @param {number} now
+	 */
+	noteSwitch(isForced: boolean, now: number): void;
+	/** Lets the next choice switch up at once, as when the viewer has lifted a limit. */
+	settle(): void;
+	#private;
+}
 declare class Servers {
 	/**
 	 * @param {string} home base URL of the node that names the others
@@ -147,6 +264,321 @@ declare class Route {
 	request(path: string, options?: RequestInit): Promise<Response>;
 	#private;
 }
+declare class Token extends EventTarget {
+	/** @param {TokenSource} [source] */
+	constructor(source?: TokenSource);
+	/** @type {string | null} */
+	value: string | null;
+	get hasFunction(): boolean;
+	/**
+	 * Returns false if one function merely follows another, as with each render of a React component.
+	 * @param {TokenSource} [source]
+	 */
+	replace(source?: TokenSource): boolean;
+	/** One for a single request, outside a run. */
+	once(): Promise<string | null>;
+	/** Makes `ready` ask the function again. */
+	discard(): void;
+	/**
+	 * Resolves once `value` is current or `signal` aborts. Until then it asks a function that fails again and again.
+	 * @param {AbortSignal} signal ends the renewals too
+	 * @param {(reason: string) => void} onFailure
+	 */
+	ready(signal: AbortSignal, onFailure: (reason: string) => void): Promise<void>;
+	/**
+	 * Plans the renewal from what a node has said about `value`. Its first word counts: a webhook grants anew each time.
+	 * @param {string | null} value
+	 * @param {number | null} [leftMs]
+	 */
+	noteLifetime(value: string | null, leftMs?: number | null): void;
+	#private;
+}
+declare class Archive {
+	/**
+	 * @param {Selection} selection
+	 * @param {Route} route
+	 * @param {Token} token
+	 */
+	constructor(selection: Selection$1, route: Route, token: Token);
+	/**
+	 * The video, if there is one, and the audio tracks. Empty until `load` has resolved.
+	 * @type {RecordedTrack[]}
+	 */
+	tracks: RecordedTrack[];
+	close(): void;
+	/** The capture times that it covers; null until the first track is listed. */
+	get range(): {
+		start: number;
+		end: number;
+	} | null;
+	/** Whether nothing more is being recorded, and `range` is final. */
+	get isComplete(): boolean;
+	/** Lists the rest, after the recording has ended. */
+	catchUp(): Promise<void>;
+	/** Expects more, since another recording has begun. */
+	reopen(): void;
+	load(): Promise<void>;
+	/** @param {RecordedTrack} track */
+	listing(track: RecordedTrack): Promise<Listing>;
+	/**
+	 * Lists what has been recorded since.
+	 * @param {RecordedTrack} track
+	 */
+	extend(track: RecordedTrack): Promise<void>;
+	/**
+	 * A segment or an init section.
+	 * @param {RecordedTrack} track
+	 * @param {Segment['uri']} uri
+	 * @param {AbortSignal} signal
+	 */
+	file({ path }: RecordedTrack, uri: Segment["uri"], signal: AbortSignal): Promise<Uint8Array<ArrayBuffer>>;
+	#private;
+}
+declare class Downloads {
+	/**
+	 * @param {EngineContext} context
+	 * @param {Adaptation} adaptation
+	 * @param {string} entry the multivariant playlist
+	 */
+	constructor(context: EngineContext, adaptation: Adaptation, entry?: string);
+	/** Media bytes so far. */
+	bytes: number;
+	/**
+	 * Gets a new pass with each fresh token.
+	 * @param {AbortSignal} signal
+	 */
+	followToken(signal: AbortSignal): void;
+	/**
+	 * The multivariant playlist. Below a pass if there is one: a new pass would count towards `max_sessions`.
+	 * @param {Rendition | null} known
+	 * @param {AbortSignal} signal
+	 */
+	multivariant(known: Rendition | null, signal: AbortSignal): Promise<{
+		text: string;
+		pass: string;
+	}>;
+	/**
+	 * A media playlist; with `position`, once it lists that part.
+	 * @param {Rendition} rendition
+	 * @param {Position | null} position
+	 * @param {AbortSignal} signal
+	 */
+	playlist({ folder }: Rendition, position: Position | null, signal: AbortSignal): Promise<Playlist>;
+	/**
+	 * An init section, a part or a segment.
+	 * @param {Rendition} rendition
+	 * @param {string} name
+	 * @param {AbortSignal} signal
+	 */
+	media({ folder, height }: Rendition, name: string, signal: AbortSignal): Promise<Uint8Array<ArrayBuffer>>;
+	#private;
+}
+declare class Licences {
+	/**
+	 * @param {EngineContext} context
+	 * @param {(error: unknown) => void} onFailure
+	 */
+	constructor(context: EngineContext, onFailure: (error: unknown) => void);
+	/** @param {AbortSignal} signal */
+	follow(signal: AbortSignal): void;
+	#private;
+}
+declare class TrackBuffer {
+	/**
+	 * @param {MediaSource} source
+	 * @param {Format} rendition
+	 */
+	constructor(source: MediaSource, rendition: Format);
+	/**
+	 * Prepares for the media of an init section.
+	 * @param {Format} rendition
+	 * @param {Uint8Array<ArrayBuffer>} init
+	 * @param {AbortSignal} signal
+	 */
+	configure(rendition: Format, init: Uint8Array<ArrayBuffer>, signal: AbortSignal): Promise<void>;
+	/** @param {Uint8Array} bytes a part or a segment */
+	read(bytes: Uint8Array): {
+		index: number;
+		decodedAt: number;
+	};
+	/**
+	 * @param {Uint8Array<ArrayBuffer>} bytes
+	 * @param {AbortSignal} signal
+	 * @param {number} offset seconds to add to its times
+	 */
+	append(bytes: Uint8Array<ArrayBuffer>, signal: AbortSignal, offset?: number): Promise<void>;
+	#private;
+}
+type Format = Pick<Rendition, "codec" | "height">;
+declare class RecordedEngine implements Engine {
+	/**
+	 * @param {EngineContext} context
+	 * @param {Archive} archive
+	 * @param {number} from
+	 * @param {number} leftAt where the viewer has gone back from, or Infinity
+	 */
+	constructor(context: EngineContext, archive: Archive, from: number, leftAt: number);
+	/** @readonly */
+	readonly name: "http";
+	/** @param {AbortSignal} signal */
+	play(signal: AbortSignal): Promise<void>;
+	close(): void;
+	/**
+	 * Moves to a capture time, if that is buffered.
+	 * @param {number} wall
+	 */
+	seek(wall: number): boolean;
+	/** @param {VideoFrameCallbackMetadata | null} frame */
+	captureTime(frame: VideoFrameCallbackMetadata | null): number | null | undefined;
+	/** @returns {Promise<Measurement>} */
+	measure(): Promise<Measurement>;
+	qualities(): Promise<never[]>;
+	chooseQuality(): void;
+	#private;
+}
+declare class Timeline {
+	/**
+	 * Records a segment's date, which belongs to its first decode time. Returns false if the times have begun anew.
+	 * @param {number} time
+	 * @param {number} wall
+	 */
+	add(time: number, wall: number): boolean;
+	/** @param {number} time */
+	wallOf(time: number): number | null;
+	/** @param {number} wall */
+	timeOf(wall: number): number | null;
+	#private;
+}
+declare class Track {
+	/**
+	 * @param {{rendition: Rendition, playlist: Playlist, roundTripMs: number}} first
+	 * @param {TrackBuffer} buffer
+	 * @param {TrackOwner} owner
+	 * @param {AbortSignal} signal
+	 */
+	constructor({ rendition, playlist, roundTripMs }: {
+		rendition: Rendition;
+		playlist: Playlist;
+		roundTripMs: number;
+	}, buffer: TrackBuffer, owner: TrackOwner, signal: AbortSignal);
+	timeline: Timeline;
+	/** Whether all that existed at the last jump is loaded. */
+	hasBacklog: boolean;
+	rendition: Rendition;
+	get roundTripMs(): number;
+	/** Loads until the stream ends, fails or changes, and throws which. */
+	run(): Promise<void>;
+	/**
+	 * Switches at the next segment, or with `isUrgent` at once, from the newest keyframe.
+	 * @param {Rendition} rendition
+	 * @param {boolean} isUrgent
+	 */
+	switchTo(rendition: Rendition, isUrgent: boolean): Promise<void>;
+	#private;
+}
+type TrackOwner = {
+	downloads: Downloads;
+	/**
+	 * the capture time at which to start
+	 */
+	startTime: (playlist: Playlist) => number;
+	/**
+	 * the track starts anew at the live edge
+	 */
+	onJump: (playlist: Playlist) => void;
+	/**
+	 * with its capture time, if it came from the live edge
+	 */
+	onMedia: (wall: number | null) => void;
+	onPlaylist: (playlist: Playlist) => void;
+	onEvents: EngineContext["onEvents"];
+};
+declare namespace KIT {
+	export { Adaptation };
+	export { Archive };
+	export { Downloads };
+	export { Licences };
+	export { PlayerError };
+	export { RecordedEngine };
+	export { Track };
+	export { TrackBuffer };
+}
+declare class StreamStatus {
+	/**
+	 * @param {PlayerOptions} options
+	 * @param {Token} token
+	 */
+	constructor(options: PlayerOptions, token: Token);
+	/**
+	 * The owner's clock less `performance.now()`; null until the node has answered.
+	 * @type {number | null}
+	 */
+	offsetMs: number | null;
+	/** How far this device's clock is behind the owner's. */
+	deviceErrorMs: number;
+	/** How long the last answer took. */
+	roundTripMs: number;
+	hasVideo: boolean;
+	hasAds: boolean;
+	wantsStandby: boolean;
+	/**
+	 * Those of the audio tracks, the default first.
+	 * @type {string[]}
+	 */
+	languages: string[];
+	/** @type {Pick<PageStatus, 'angles' | 'captions'>} */
+	sports: Pick<PageStatus, "angles" | "captions">;
+	/**
+	 * When the running recording began.
+	 * @type {number | null}
+	 */
+	recordedFrom: number | null;
+	/** @type {string | null} */
+	slate: string | null;
+	/**
+	 * What the viewer is offered from the `performance.now()` `from` on, when a preview is over.
+	 * @type {(Offer & {from: number}) | null}
+	 */
+	offer: (Offer & {
+		from: number;
+	}) | null;
+	/** Such a viewer learns only from the status that the stream has ended or begun again. */
+	isRewound: boolean;
+	/** Asks the node now. */
+	poll: () => Promise<void>;
+	/** Resolves after the first poll, successful or not. */
+	ready: Promise<void>;
+	/** The target latency; null for the lowest possible. */
+	get targetMs(): number | null;
+	/**
+	 * The owner's clock at a `performance.now()`; this device's until the node has answered.
+	 * @param {number} at
+	 */
+	time(at?: number): number;
+	/**
+	 * Whether the viewer must pay to go on, now or within `marginMs`.
+	 * @param {number} marginMs
+	 */
+	isLocked(marginMs?: number): boolean;
+	/** `performance.now()` may stand still while the device sleeps. */
+	checkForSleep(): void;
+	/** Polls soon and often, as after a change of node. */
+	refresh(): void;
+	/**
+	 * Polls until `signal` aborts.
+	 * @param {{stream: string, route: Route, servers: Servers, report: () => string | null, onAnswer?: () => void}} player
+	 *   `report` gives the CMCD to send with each poll, and at the end
+	 * @param {AbortSignal} signal
+	 */
+	follow({ stream, route, servers, report, onAnswer }: {
+		stream: string;
+		route: Route;
+		servers: Servers;
+		report: () => string | null;
+		onAnswer?: () => void;
+	}, signal: AbortSignal): Promise<void>;
+	#private;
+}
 interface Listens<Events> {
 	addEventListener<Type extends keyof Events & string>(type: Type, listener: (event: CustomEvent<Events[Type]>) => void, options?: boolean | AddEventListenerOptions): void;
 	removeEventListener<Type extends keyof Events & string>(type: Type, listener: (event: CustomEvent<Events[Type]>) => void, options?: boolean | EventListenerOptions): void;
@@ -158,6 +590,10 @@ export type TokenSource = string | null | undefined | (() => Promise<string | nu
 export interface TimeRange {
 	start: number;
 	end: number;
+}
+interface Selection$1 {
+	path: string;
+	query: Record<string, string>;
 }
 interface ClusterNode {
 	name: string;
@@ -176,6 +612,13 @@ interface PageStatus {
 	has_video: boolean;
 	/** Those of the audio tracks, the default first. */
 	languages?: string[];
+	/** Those from the API, and those in the video. */
+	captions?: {
+		languages?: string[];
+		channels?: CaptionTrack[];
+	};
+	/** The streams that show the same scene, this one among them. */
+	angles?: string[];
 	/** The start of the running recording. */
 	recorded_from?: string | null;
 	/** Until the request's token expires. */
@@ -213,6 +656,45 @@ export interface Ad {
 		string
 	][];
 }
+export interface CaptionTrack {
+	/** A language, or a channel such as `CC1` or `SERVICE1`. */
+	id: string;
+	language?: string | null;
+}
+export interface DataEvent {
+	id: number;
+	track: string;
+	/** The JSON value, or for ID3 and KLV a `Uint8Array`. Null when a track's state is gone. */
+	data: any;
+	/** A capture time, in milliseconds since 1970. */
+	at: number;
+}
+interface EventMessage extends DataEvent {
+	/** The capture time of its frame. */
+	due: number;
+	format?: "id3" | "klv" | "caption" | "screen";
+	state?: boolean;
+	duration?: number;
+}
+export interface ReplayOptions {
+	/** A capture time; by default ten seconds before `to`. */
+	from?: number | Date | string;
+	/** By default the frame on screen. */
+	to?: number | Date | string;
+	/** By default the camera on screen. */
+	angle?: string | null;
+	/** From 0.1 to 2. */
+	rate?: number;
+}
+export interface RunningReplay {
+	from: number;
+	to: number;
+	angle: string;
+	rate: number;
+	/** The element that shows it. */
+	video: HTMLVideoElement;
+}
+type Kit = typeof KIT;
 export interface LicenceServer {
 	url?: string;
 	headers?: Record<string, string>;
@@ -225,6 +707,10 @@ export interface PlayerOptions {
 	token?: TokenSource;
 	/** The audio language, such as `de`; by default the stream's first. */
 	language?: string | null;
+	/** A language, a channel such as `CC1`, or empty for the first; by default `off`. */
+	captions?: string | null;
+	/** One of the stream's angles. */
+	angle?: string | null;
 	/** How many milliseconds a viewer may go back in a stream that is recorded; by default two hours. */
 	dvr?: number | null;
 	protocol?: "auto" | "webrtc" | "http";
@@ -306,6 +792,26 @@ export interface PlayerEvents {
 		languages: string[];
 	};
 	error: PlayerError;
+	/** Once, with its frame. */
+	data: DataEvent;
+	/** `captions` is the track that is shown, and `text` what it says now. */
+	captions: {
+		captions: string | null;
+		tracks: CaptionTrack[];
+		text: string;
+	};
+	/** The camera on screen, and the element that shows it. */
+	angle: {
+		angle: string;
+		angles: string[];
+		video: HTMLVideoElement;
+	};
+	/** Null at its end. */
+	replay: {
+		replay: RunningReplay | null;
+	};
+	/** Like `data`, with a replay's frame. */
+	"replay-data": DataEvent;
 	ad: {
 		event: string;
 		id: string;
@@ -314,6 +820,26 @@ export interface PlayerEvents {
 	report: PlayerStats & {
 		cmcd: string;
 	};
+}
+interface EngineContext {
+	video: HTMLVideoElement;
+	stream: string;
+	route: Route;
+	status: StreamStatus;
+	hold: Hold;
+	token: Token;
+	/** The current options. */
+	options: PlayerOptions;
+	/** Whether the stream was not live at the last attempt. */
+	isWaiting: boolean;
+	/** Whether another engine can take over. */
+	hasFallback: boolean;
+	/** Plays the element, within the browser's autoplay policy. */
+	resume(): void;
+	/** The highest resolution that the viewer wants. */
+	maxHeight(): number;
+	cmcd(keys: Record<string, string | number>): string;
+	onEvents(events: EventMessage[]): void;
 }
 interface Measurement {
 	stats: MediaStats;
@@ -346,7 +872,10 @@ export interface RoomOptions {
 	player?: EventTarget & {
 		state: PlayerState;
 		mediaTime: number | null;
+		replay?(options: ReplayOptions): unknown;
 	};
+	/** Whether that player shows the director's replays; by default it does. */
+	replays?: boolean;
 	/** The kinds that do not wait; by default `lot`, `bid`, `sale`, `standing`, `retraction`, `book` and `slow-mode`. */
 	immediate?: string[];
 }
@@ -482,6 +1011,229 @@ export interface Retraction {
 	/** The `seq` of each bid that no longer stands. */
 	bids: number[];
 }
+declare class Captions {
+	/** @param {Sports} sports */
+	constructor(sports: Sports);
+	/** @type {CaptionTrack[]} */
+	tracks: CaptionTrack[];
+	/**
+	 * The track that is shown.
+	 * @type {string | null}
+	 */
+	chosen: string | null;
+	toggle(): void;
+	update(): void;
+	/** They go with the audio, which stays live during a replay. */
+	show(): void;
+	#private;
+}
+declare class Angles {
+	/** @param {Sports} sports */
+	constructor(sports: Sports);
+	/** @returns {string[]} */
+	get streams(): string[];
+	/** The camera on screen. @returns {string} */
+	get shown(): string;
+	/** @returns {string} */
+	get chosen(): string;
+	/** @returns {HTMLVideoElement} */
+	get video(): HTMLVideoElement;
+	/** @param {string} angle a stream's name, or its last part */
+	streamOf(angle: string): string;
+	update(): void;
+	#private;
+}
+declare class Replay {
+	/** @param {Sports} sports */
+	constructor(sports: Sports);
+	/** @type {RunningReplay | null} */
+	running: RunningReplay | null;
+	/**
+	 * Resolves with whether it has begun. One that is running stays until then.
+	 * @param {ReplayOptions} options
+	 */
+	start(options?: ReplayOptions): Promise<boolean>;
+	end(): void;
+	/** Keeps whichever camera is live in the corner. */
+	placeLive(): void;
+	#private;
+}
+/** By a control's name, a state or an error's code. `{…}` stands for a value. */
+export const PLAYER_TEXTS: {
+	"bad-address": string;
+	"insecure-source": string;
+	"token-required": string;
+	"token-expired": string;
+	"token-invalid": string;
+	"no-token": string;
+	"not-allowed": string;
+	"access-unavailable": string;
+	"payment-required": string;
+	"no-licence": string;
+	kicked: string;
+	unsupported: string;
+	"not-live": string;
+	"stream-ended": string;
+	"no-recording": string;
+	"no-rewind": string;
+	"no-replay": string;
+	"no-angle": string;
+	unreachable: string;
+	"media-unreachable": string;
+	overloaded: string;
+	"playback-failed": string;
+	"autoplay-blocked": string;
+	"slow-connection": string;
+	"wrong-clock": string;
+	"no-answer": string;
+	"not-connected": string;
+	connecting: string;
+	reconnecting: string;
+	buffering: string;
+	paused: string;
+	away: string;
+	player: string;
+	video: string;
+	recording: string;
+	start: string;
+	play: string;
+	pause: string;
+	replay: string;
+	mute: string;
+	unmute: string;
+	muted: string;
+	unmuted: string;
+	"audio-on": string;
+	"audio-only": string;
+	volume: string;
+	live: string;
+	latency: string;
+	"go-live": string;
+	time: string;
+	behind: string;
+	elapsed: string;
+	language: string;
+	captions: string;
+	"captions-off": string;
+	angle: string;
+	replaying: string;
+	"end-replay": string;
+	quality: string;
+	auto: string;
+	"auto-highest": string;
+	"auto-connection": string;
+	"auto-chosen": string;
+	pip: string;
+	"leave-pip": string;
+	fullscreen: string;
+	"leave-fullscreen": string;
+	pay: string;
+	ad: string;
+	"ad-link": string;
+};
+export type PlayerTexts = typeof PLAYER_TEXTS;
+type Translate = (key: keyof PlayerTexts, values?: Record<string, string | number>) => string;
+declare class SportsMenus {
+	/** @param {Sports} sports */
+	constructor(sports: Sports);
+	/**
+	 * @param {HTMLElement} host
+	 * @param {HTMLElement} place in the bar
+	 * @param {Translate} text
+	 */
+	show(host: HTMLElement, place: HTMLElement, text: Translate): void;
+	#private;
+}
+declare class DataFeed {
+	/** @param {(event: DataEvent) => void} onEvent */
+	constructor(onEvent: (event: DataEvent) => void);
+	/**
+	 * All that have arrived, with captions and with each repeat of the state.
+	 * @type {EventMessage[]}
+	 */
+	history: EventMessage[];
+	/** @type {Record<string, any>} */
+	data: Record<string, any>;
+	/** @param {EventMessage[]} messages */
+	add(messages: EventMessage[]): void;
+	/**
+	 * After a jump in time: the next frame counts as the first.
+	 * @param {EventMessage[]} history what still holds there
+	 */
+	restart(history?: EventMessage[]): void;
+	/** Tells the page that all state is gone. */
+	clear(): void;
+	/** @param {number} time the capture time on screen */
+	advance(time: number): void;
+	#private;
+}
+declare class Sports {
+	/**
+	 * @param {Player} player
+	 * @param {Kit} kit
+	 * @param {DataFeed} feed
+	 * @param {Pick<EngineContext, 'status' | 'token' | 'options'>} shared
+	 */
+	constructor(player: Player, kit: Kit, feed: DataFeed, shared: Pick<EngineContext, "status" | "token" | "options">);
+	/** @type {Captions} */
+	captions: Captions;
+	/** @type {Angles} */
+	angles: Angles;
+	/** @type {Replay} */
+	replay: Replay;
+	/** @type {SportsMenus} */
+	menus: SportsMenus;
+	/** How often the player's own video has jumped in time. */
+	jumps: number;
+	/** The capture time from which it has played without one. */
+	playedFrom: number;
+	player: Player;
+	kit: {
+		Adaptation: typeof Adaptation;
+		Archive: typeof Archive;
+		Downloads: typeof Downloads;
+		Licences: typeof Licences;
+		PlayerError: typeof PlayerError;
+		RecordedEngine: typeof RecordedEngine;
+		Track: typeof Track;
+		TrackBuffer: typeof TrackBuffer;
+	};
+	feed: DataFeed;
+	shared: Pick<EngineContext, "options" | "status" | "token">;
+	stream: string;
+	/** Whether the player must show nothing over its own video. */
+	get isBlocked(): boolean;
+	/** Follows the player's state and the viewer's choices. */
+	update(): void;
+	/**
+	 * @param {number} captured
+	 * @param {number} shownAt a `performance.now()`
+	 */
+	onFrame(captured: number, shownAt: number): void;
+	get standsStill(): boolean;
+	/** The capture time that the player's own video shows at a `performance.now()`. */
+	shownAt(at?: number): number;
+	/**
+	 * @template {keyof PlayerEvents} Type
+	 * @param {Type} type
+	 * @param {PlayerEvents[Type]} detail
+	 */
+	emit<Type extends keyof PlayerEvents>(type: Type, detail: PlayerEvents[Type]): void;
+	/**
+	 * Like `emit`, unless the last one said the same.
+	 * @template {keyof PlayerEvents} Type
+	 * @param {Type} type
+	 * @param {PlayerEvents[Type]} detail
+	 */
+	announce<Type extends keyof PlayerEvents>(type: Type, detail: PlayerEvents[Type]): void;
+	/**
+	 * Reports a problem that does not interrupt playback.
+	 * @param {'no-angle' | 'no-replay'} code
+	 * @param {unknown} cause
+	 */
+	notify(code: "no-angle" | "no-replay", cause: unknown): void;
+	#private;
+}
 declare const Player_base: new () => Emitter<PlayerEvents>;
 /** Plays a stream, a recording or a clip on a video element. */
 export class Player extends Player_base {
@@ -511,6 +1263,11 @@ export class Player extends Player_base {
 	qualities: Quality[];
 	/** @type {Route | null} */
 	route: Route | null;
+	/**
+	 * Captions, angles and replays. Their script is loaded when they are first needed.
+	 * @type {Sports | null}
+	 */
+	sports: Sports | null;
 	video: HTMLVideoElement;
 	/** The ad on screen, with the element that plays it. */
 	get ad(): {
@@ -540,6 +1297,23 @@ export class Player extends Player_base {
 	set language(language: string | null);
 	/** The audio language. One that the stream lacks is remembered, and its default plays. */
 	get language(): string | null;
+	/** The newest state of each track, as of the frame on screen. */
+	get data(): Record<string, any>;
+	/** @param {string | null} captions */
+	set captions(captions: string | null);
+	/**
+	 * The captions to show: a language, a channel such as `CC1`, empty for the first, or `off`.
+	 * @returns {string}
+	 */
+	get captions(): string;
+	set angle(angle: string | null);
+	/** The chosen camera: one of the stream's angles, or null for the stream itself. */
+	get angle(): string | null;
+	/**
+	 * Shows a moment again, while live goes on in a corner. Resolves with whether it has begun.
+	 * @param {ReplayOptions} [options] by default the last ten seconds
+	 */
+	replay(options?: ReplayOptions): Promise<boolean>;
 	/** The stream's clock, in milliseconds since 1970. */
 	get time(): number;
 	/** @returns {PlayerStats} */
@@ -602,6 +1376,8 @@ declare class Controls {
 		"stream-ended": string;
 		"no-recording": string;
 		"no-rewind": string;
+		"no-replay": string;
+		"no-angle": string;
 		unreachable: string;
 		"media-unreachable": string;
 		overloaded: string;
@@ -637,6 +1413,11 @@ declare class Controls {
 		behind: string;
 		elapsed: string;
 		language: string;
+		captions: string;
+		"captions-off": string;
+		angle: string;
+		replaying: string;
+		"end-replay": string;
 		quality: string;
 		auto: string;
 		"auto-highest": string;
@@ -668,6 +1449,8 @@ declare class Controls {
 		"stream-ended": string;
 		"no-recording": string;
 		"no-rewind": string;
+		"no-replay": string;
+		"no-angle": string;
 		unreachable: string;
 		"media-unreachable": string;
 		overloaded: string;
@@ -703,6 +1486,11 @@ declare class Controls {
 		behind: string;
 		elapsed: string;
 		language: string;
+		captions: string;
+		"captions-off": string;
+		angle: string;
+		replaying: string;
+		"end-replay": string;
 		quality: string;
 		auto: string;
 		"auto-highest": string;
@@ -718,6 +1506,7 @@ declare class Controls {
 	}>;
 	/** The element whose audio the viewer hears. */
 	get audible(): HTMLVideoElement;
+	get sports(): Sports | null | undefined;
 	togglePlay(): void;
 	toggleMute(): void;
 	/** @param {number} volume from 0 to 1 */
@@ -731,73 +1520,6 @@ declare class Controls {
 	skip(seconds: number): boolean;
 	#private;
 }
-/** By a control's name, a state or an error's code. `{…}` stands for a value. */
-export const PLAYER_TEXTS: {
-	"bad-address": string;
-	"insecure-source": string;
-	"token-required": string;
-	"token-expired": string;
-	"token-invalid": string;
-	"no-token": string;
-	"not-allowed": string;
-	"access-unavailable": string;
-	"payment-required": string;
-	"no-licence": string;
-	kicked: string;
-	unsupported: string;
-	"not-live": string;
-	"stream-ended": string;
-	"no-recording": string;
-	"no-rewind": string;
-	unreachable: string;
-	"media-unreachable": string;
-	overloaded: string;
-	"playback-failed": string;
-	"autoplay-blocked": string;
-	"slow-connection": string;
-	"wrong-clock": string;
-	"no-answer": string;
-	"not-connected": string;
-	connecting: string;
-	reconnecting: string;
-	buffering: string;
-	paused: string;
-	away: string;
-	player: string;
-	video: string;
-	recording: string;
-	start: string;
-	play: string;
-	pause: string;
-	replay: string;
-	mute: string;
-	unmute: string;
-	muted: string;
-	unmuted: string;
-	"audio-on": string;
-	"audio-only": string;
-	volume: string;
-	live: string;
-	latency: string;
-	"go-live": string;
-	time: string;
-	behind: string;
-	elapsed: string;
-	language: string;
-	quality: string;
-	auto: string;
-	"auto-highest": string;
-	"auto-connection": string;
-	"auto-chosen": string;
-	pip: string;
-	"leave-pip": string;
-	fullscreen: string;
-	"leave-fullscreen": string;
-	pay: string;
-	ad: string;
-	"ad-link": string;
-};
-export type PlayerTexts = typeof PLAYER_TEXTS;
 declare const HeadwaterPlayer_base: new () => Listens<PlayerEvents> & HTMLElement;
 export class HeadwaterPlayer extends HeadwaterPlayer_base {
 	static observedAttributes: string[];
@@ -819,6 +1541,13 @@ export class HeadwaterPlayer extends HeadwaterPlayer_base {
 	set language(language: string | null);
 	/** @returns {string | null} */
 	get language(): string | null;
+	get data(): Record<string, any>;
+	set captions(captions: string | null);
+	/** @returns {string | null} */
+	get captions(): string | null;
+	set angle(angle: string | null);
+	/** @returns {string | null} */
+	get angle(): string | null;
 	set poster(poster: string);
 	/** An image's address, or `none`. By default a player that does not start by itself shows the thumbnail. */
 	get poster(): string;
@@ -840,6 +1569,8 @@ export class HeadwaterPlayer extends HeadwaterPlayer_base {
 	pause(): void;
 	/** @param {number | Date | string} time a capture time, like `mediaTime` */
 	seek(time: number | Date | string): void;
+	/** @param {ReplayOptions} [options] */
+	replay(options?: ReplayOptions): Promise<boolean>;
 	goLive(): void;
 	connectedCallback(): void;
 	disconnectedCallback(): void;
@@ -876,6 +1607,8 @@ declare const PUBLISHER_MESSAGES: {
 	"taken-over": string;
 	kicked: string;
 	refused: string;
+	"event-refused": string;
+	"no-answer": string;
 	unreachable: string;
 	"media-unreachable": string;
 	"turn-failed": string;
@@ -895,7 +1628,7 @@ export class PublisherError extends Error {
 	constructor(code: PublisherErrorCode, reason?: string);
 	/** Whether the publisher has stopped. */
 	fatal: boolean;
-	code: "not-allowed" | "stream-busy" | "access-unavailable" | "unreachable" | "bad-address" | "insecure-source" | "token-required" | "token-expired" | "token-invalid" | "no-token" | "kicked" | "unsupported" | "media-unreachable" | "overloaded" | "insecure-page" | "permission-denied" | "screen-denied" | "device-busy" | "device-missing" | "no-camera" | "no-microphone" | "camera-unplugged" | "microphone-unplugged" | "no-frames" | "device-suspended" | "capture-failed" | "taken-over" | "refused" | "turn-failed" | "publishing-failed" | "weak-uplink" | "cpu-overloaded";
+	code: "not-allowed" | "stream-busy" | "access-unavailable" | "unreachable" | "bad-address" | "insecure-source" | "token-required" | "token-expired" | "token-invalid" | "no-token" | "kicked" | "unsupported" | "media-unreachable" | "overloaded" | "no-answer" | "insecure-page" | "permission-denied" | "screen-denied" | "device-busy" | "device-missing" | "no-camera" | "no-microphone" | "camera-unplugged" | "microphone-unplugged" | "no-frames" | "device-suspended" | "capture-failed" | "taken-over" | "refused" | "event-refused" | "turn-failed" | "publishing-failed" | "weak-uplink" | "cpu-overloaded";
 	reason: string;
 }
 export type PublisherErrorCode = keyof typeof PUBLISHER_MESSAGES;
@@ -971,6 +1704,19 @@ export interface PublisherEvents {
 		stream: MediaStream;
 		problems: PublisherError[];
 	};
+}
+interface EventOptions {
+	/** Whether viewers who join later get it too, until the track's next state. */
+	state?: boolean;
+	/** A capture time; by default the next frame. */
+	at?: number | Date | string;
+}
+export interface EventReceipt {
+	id: number;
+	/** Milliseconds since 1970. */
+	at: number;
+	/** Whether its frame had already gone out. */
+	late: boolean;
 }
 declare const Publisher_base: new () => Emitter<PublisherEvents>;
 /** Publishes a camera, a screen or a page's own media by WHIP. */
@@ -1048,6 +1794,13 @@ export class Publisher extends Publisher_base {
 	 * @param {MediaStreamTrack} track
 	 */
 	replaceTrack(track: MediaStreamTrack): Promise<void>;
+	/**
+	 * Attaches an event to the video. Rejects if the node refuses it.
+	 * @param {string} track
+	 * @param {unknown} data any JSON up to 8 KiB
+	 * @param {import('./publisher-types.js').EventOptions} [options]
+	 */
+	sendEvent(track: string, data: unknown, { state, at }?: EventOptions): Promise<EventReceipt>;
 	/** Publishes until `stop`. Resolves once it is live. Rejects if it fails before, or with an `AbortError` if it is stopped. */
 	start(): Promise<void>;
 	/** Ends the session, and closes the devices that it has opened. */
@@ -1080,6 +1833,8 @@ export const PUBLISHER_TEXTS: {
 	"taken-over": string;
 	kicked: string;
 	refused: string;
+	"event-refused": string;
+	"no-answer": string;
 	unreachable: string;
 	"media-unreachable": string;
 	"turn-failed": string;
@@ -1151,6 +1906,12 @@ export class HeadwaterPublisher extends HeadwaterPublisher_base {
 	stop(): void;
 	/** @param {MediaStreamTrack} track */
 	replaceTrack(track: MediaStreamTrack): Promise<void>;
+	/**
+	 * @param {string} track
+	 * @param {unknown} data any JSON up to 8 KiB
+	 * @param {import('./publisher-types.js').EventOptions} [options]
+	 */
+	sendEvent(track: string, data: unknown, options?: EventOptions): Promise<EventReceipt>;
 	connectedCallback(): void;
 	/** Deferred, so that a move within the page does not end the broadcast. */
 	disconnectedCallback(): void;

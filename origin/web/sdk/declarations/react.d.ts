@@ -34,7 +34,8 @@ interface PublisherAttributes {
   controls?: 'none';
 }
 
-type PlayerSettable = 'src' | 'token' | 'muted' | 'quality' | 'language' | 'poster' | 'controls' | 'drm' | 'texts';
+type PlayerSettable =
+  'src' | 'token' | 'muted' | 'quality' | 'language' | 'captions' | 'angle' | 'poster' | 'controls' | 'drm' | 'texts';
 type PublisherSettable = 'src' | 'token' | 'stream' | 'audioMuted' | 'videoMuted' | 'texts';
 
 declare module 'react' {

@@ -457,6 +457,7 @@ impl StreamCore {
     }
 
     fn begin_leader_group(&mut self, n: usize, frame: &MappedFrame) {
+        self.update_delay(n, frame);
         let interval = micros(self.options.keyframe_interval);
         let open = self.outputs.iter().filter_map(|output| output.writer.current());
         let others = open.map(|open| open.end().since(open.header().start).micros()).max();
@@ -722,6 +723,7 @@ impl StreamCore {
     }
 
     fn append(&mut self, n: usize, frame: MappedFrame) {
+        self.read_captions(n, &frame);
         let Some(session) = self.session.as_mut() else { return };
         let Some(track) = session.tracks.get_mut(n) else { return };
         let (Some(timeline), Some(output)) =
@@ -740,7 +742,10 @@ impl StreamCore {
         track.record_interval(frame.dts);
         let keyframe = frame.keyframe || track.kind == MediaKind::Audio;
         let frame = Frame { keyframe, ..frame.placed(placed) };
-        if let Err(error) = output.writer.append_arrived(frame, Some(arrived)) {
+        let output = track.output;
+        let events = self.events_for(output, &frame).unwrap_or_default();
+        let Some(output) = self.outputs.get_mut(output) else { return };
+        if let Err(error) = output.writer.append_with(frame, events, Some(arrived)) {
             tracing::error!(stream = %self.broadcast.name(), track = %output.name, %error,
                 "cannot append a frame");
             dropped("bus");

@@ -15,6 +15,7 @@ use headwater_media::{
 
 use super::boundary::BoundaryQueue;
 use super::reorder::Reorder;
+use crate::events::Lane;
 use crate::ingest::cadence::Cadence;
 use crate::ingest::timeline::{Placed, Timeline};
 use crate::ownership::PartTarget;
@@ -67,13 +68,14 @@ pub(super) struct OutputTrack {
     pub(super) config: Option<Arc<TrackConfig>>,
     /// `PART-TARGET` in ticks, and their rate. Fixed for the life of the broadcast.
     part_target: Option<(u32, ClockRate)>,
+    pub(super) lane: Lane,
 }
 
 impl OutputTrack {
     /// `parts` is the previous owner's target, which playlists on other nodes may still use.
     pub(super) fn new(name: TrackName, writer: TrackWriter, parts: Option<&PartTarget>) -> Self {
         let part_target = parts.map(|parts| (parts.ticks, parts.rate));
-        Self { name, writer, config: None, part_target }
+        Self { name, writer, config: None, part_target, lane: Lane::default() }
     }
 
     /// For a track that another node has published so far; `newest` is its newest group.
@@ -81,7 +83,7 @@ impl OutputTrack {
         let name = writer.track().name().clone();
         let config = newest.map(|group| Arc::clone(&group.header().config));
         let part_target = config.as_ref().map(|config| (config.parts.target_ticks, config.rate));
-        Self { name, writer, config, part_target }
+        Self { name, writer, config, part_target, lane: Lane::default() }
     }
 
     /// The end of the track's media, in microseconds.

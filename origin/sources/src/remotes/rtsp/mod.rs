@@ -4,6 +4,7 @@ mod aac;
 mod audio;
 mod client;
 mod clocks;
+mod klv;
 mod message;
 mod rtp;
 mod sdp;

@@ -5,10 +5,12 @@ use headwater_media::{Language, MediaKind};
 
 /// More would be an NVR's whole set of cameras.
 const TRACKS_MAX: usize = 8;
+pub(super) const KLV: &str = "SMPTE336M";
 
-/// A video or audio track.
+/// A track of video, audio or KLV.
 #[derive(Clone, Debug)]
 pub(super) struct Media {
+    /// KLV counts as audio: the stream starts without it.
     pub(super) kind: MediaKind,
     pub(super) payload_type: u8,
     /// In upper case.
@@ -63,6 +65,9 @@ impl Media {
         let kind = match words.next()? {
             "video" => MediaKind::Video,
             "audio" => MediaKind::Audio,
+            "application" if lines.iter().any(|line| line.to_ascii_uppercase().contains(KLV)) => {
+                MediaKind::Audio
+            }
             _ => return None,
         };
         let payload_type = words.nth(2)?.parse().ok()?;
@@ -105,7 +110,11 @@ impl Media {
     }
 
     pub(super) fn name(&self) -> &'static str {
-        if self.kind == MediaKind::Video { "video" } else { "audio" }
+        match self.kind {
+            _ if self.encoding == KLV => "KLV",
+            MediaKind::Video => "video",
+            MediaKind::Audio => "audio",
+        }
     }
 }
 

@@ -1,14 +1,16 @@
 //! A camera's tracks, from their packets to the stream.
 
 use bytes::Bytes;
+use headwater_live::events::When;
 use headwater_live::ingest::{Publisher, PushError, TrackId};
 use headwater_live::sessions::SessionHandle;
 use headwater_media::{ClockRate, Labels, MediaKind, WallTime};
 
 use super::audio::Audio;
 use super::clocks::Clocks;
+use super::klv::Klv;
 use super::rtp::{self, Before, Packet, Sequence};
-use super::sdp::Media;
+use super::sdp::{KLV, Media};
 use super::video::{Parsed, Video};
 use crate::remotes::Connection;
 use crate::remotes::frames::Frames;
@@ -21,6 +23,7 @@ const LOSS_MICROS: i64 = 60_000_000;
 enum Depacketizer {
     Video(Video),
     Audio(Audio),
+    Klv(Klv),
 }
 
 /// A track that can be used.
@@ -39,6 +42,7 @@ impl Track {
     /// `reorders`: its packets come by UDP. The error says why the track is left out.
     pub(super) fn new(media: Media, reorders: bool) -> Result<Self, String> {
         let (depacketizer, codecs) = match media.kind {
+            _ if media.encoding == KLV => (Some(Depacketizer::Klv(Klv::default())), ""),
             MediaKind::Video => (Video::new(&media).map(Depacketizer::Video), "H.264 or H.265"),
             MediaKind::Audio => (Audio::new(&media).map(Depacketizer::Audio), "AAC, Opus or G.711"),
         };
@@ -141,10 +145,16 @@ impl Tracks {
             match (&mut track.depacketizer, before != Before::Nothing) {
                 (Depacketizer::Video(video), true) => video.lose(),
                 (Depacketizer::Audio(audio), true) => audio.lose(),
+                (Depacketizer::Klv(klv), true) => klv.lose(),
                 _ => {}
             }
             match &mut track.depacketizer {
                 _ if !is_media => {}
+                Depacketizer::Klv(klv) => {
+                    if let Some(unit) = klv.push(&packet) {
+                        self.publisher.event(unit, When::NextFrame, now);
+                    }
+                }
                 Depacketizer::Video(video) => {
                     let rate = ClockRate::new(track.media.rate).unwrap_or(ClockRate::VIDEO);
                     video.push(&packet, |timestamp| time(timestamp, rate), &mut self.parsed);
@@ -187,6 +197,7 @@ impl Tracks {
                     (_, true) => self.publisher.warn_of_intra_refresh(),
                     _ => {}
                 },
+                Depacketizer::Klv(_) => {}
                 Depacketizer::Audio(_) if track.id.is_some() => {}
                 Depacketizer::Audio(_) => {
                     audio = Some(match track.last_packet {

@@ -212,6 +212,7 @@ impl Lane {
                             .flatten()
                             .for_each(|time| *time = time.saturating_add(ticks));
                     }
+                    Event::Metadata(Some(pts), _) => *pts = pts.saturating_add(ticks),
                     Event::Lost { pid: Some(pid), .. } => *pid = self.pid(*pid),
                     Event::Cues(Ok(cues)) => {
                         let times = cues.iter_mut().filter_map(|cue| cue.pts.as_mut());

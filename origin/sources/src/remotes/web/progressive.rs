@@ -86,7 +86,7 @@ pub(super) async fn flv(
                 pacer.wait_for(i64::from(*millis) * 1_000).await;
             }
             ingest.handle(event, sources.context.clock.now()).map_err(ingest_failure)?;
-            reader.pass_cues(&ingest);
+            reader.pass_data(&ingest, sources.context.clock.now());
         }
         if !response.more().await? {
             bail!("the source has ended");

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use headwater_live::recode::SourceHeader;
 use headwater_media::codec::aac::adts::AdtsHeader;
 use headwater_media::codec::{CodecError, ParsedFrame};
-use headwater_media::fmp4::{self, TrackContent};
+use headwater_media::event::{self, Format, SentEvents, id3};
+use headwater_media::fmp4::{self, TrackContent, emsg};
 use headwater_media::time::widen;
 use headwater_media::ts::{self, Event, LostReason, Pes, StreamFormat};
 use headwater_media::{ClockRate, Language, MediaKind, MediaTime};
@@ -19,6 +20,8 @@ pub(super) const TIME_BITS: u32 = 33;
 const PIECE_BYTES: usize = 64 * ts::PACKET_BYTES;
 /// The owner of the ID3 frame that has packed audio's first timestamp (RFC 8216 §3.4).
 const TIMESTAMP_OWNER: &[u8] = b"com.apple.streaming.transportStreamTimestamp\0";
+/// Of a tag with nothing else.
+const TIMESTAMP_TAG_BYTES: usize = 28 + TIMESTAMP_OWNER.len();
 
 /// A track that a segment has.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -71,6 +74,7 @@ pub(super) struct Unpacker {
     mp4: Option<fmp4::Demuxer>,
     /// At 90 kHz: the last timestamp, near which the next is unwrapped.
     ticks: Option<i64>,
+    sent_events: SentEvents,
 }
 
 fn micros(ticks: i64) -> i64 {
@@ -151,6 +155,16 @@ impl Unpacker {
                     (pid, None, Event::Lost { pid, reason: LostReason::Truncated })
                 }
                 Event::Lost { pid: pid @ Some(_), .. } => (pid, None, event),
+                Event::Metadata(pts, content) => {
+                    let pts = pts.map(|ticks| {
+                        widen(
+                            ticks.rem_euclid(1 << TIME_BITS).cast_unsigned(),
+                            TIME_BITS,
+                            self.ticks,
+                        )
+                    });
+                    (None, None, Event::Metadata(pts, content))
+                }
                 Event::Cues(_) => (None, None, event),
                 _ => continue,
             };
@@ -198,22 +212,40 @@ impl Unpacker {
             unpacked.payloads.push((order.next(Some(id), dts.map(MediaTime::micros)), payload));
         }
         Order::fill_in(&mut unpacked.payloads);
+        self.add_events(segment, &mut unpacked);
         Ok(unpacked)
+    }
+
+    /// Adds the events of `emsg` boxes after the first frame; they wait for theirs in the stream.
+    fn add_events(&mut self, segment: &[u8], unpacked: &mut Unpacked) {
+        let Some(start) = unpacked.payloads.iter().map(|(time, _)| *time).min() else { return };
+        for event::Event { id, due, content, .. } in emsg::read(segment, start) {
+            if content.format != Format::Screen && self.sent_events.insert(id) {
+                let ticks =
+                    MediaTime::new(due, ClockRate::MICROS).to_rate(ClockRate::VIDEO).ticks();
+                unpacked
+                    .payloads
+                    .push((start, Payload::Event(Event::Metadata(Some(ticks), content))));
+            }
+        }
     }
 
     /// AAC, MP3 or AC-3 after ID3 tags; `None` if it is something else.
     fn packed_audio(&mut self, segment: &Bytes) -> Option<Unpacked> {
         let (mut rest, mut start) = (segment.clone(), self.ticks.unwrap_or(0));
-        while let [b'I', b'D', b'3', _, _, _, a, b, c, d, ..] = rest[..] {
-            let size =
-                10 + [a, b, c, d].iter().fold(0, |size, byte| size << 7 | usize::from(byte & 0x7f));
+        let mut tags = Vec::new();
+        while let Some(size) = id3::tag_bytes(&rest) {
             let tag = rest.split_to(size.min(rest.len()));
             if let Some(at) =
                 tag.windows(TIMESTAMP_OWNER.len()).position(|part| part == TIMESTAMP_OWNER)
             {
                 start = self
                     .unwrap(i64::from_be_bytes(*tag[at + TIMESTAMP_OWNER.len()..].first_chunk()?));
+                if tag.len() <= TIMESTAMP_TAG_BYTES {
+                    continue;
+                }
             }
+            tags.extend(event::Content::recognize(tag));
         }
         let formats = [StreamFormat::AacAdts, StreamFormat::Ac3, StreamFormat::MpegAudio];
         let format = formats.into_iter().find(|format| audio_frame(*format, &rest).is_some())?;
@@ -226,6 +258,8 @@ impl Unpacker {
             ticks = start + MediaTime::new(samples, rate).to_rate(ClockRate::VIDEO).ticks();
         }
         self.ticks = Some(ticks);
+        let tags = tags.into_iter().map(|tag| Payload::Event(Event::Metadata(Some(start), tag)));
+        unpacked.payloads.extend(tags.map(|tag| (micros(start), tag)));
         Some(unpacked)
     }
 }

@@ -1,0 +1,90 @@
+//! Keeps a copy of each stream's state in the memory of the other origins. A new owner finds the state in the
+//! stream's last group, but one that had no viewers has no such group.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use headwater_cluster::command::Role;
+use headwater_cluster::id::{Incarnation, NodeId};
+use headwater_context::Context;
+use headwater_media::StreamName;
+use headwater_media::event::{Event, Message};
+
+use crate::calls::{self, Call};
+use crate::versions;
+
+const INTERVAL: Duration = Duration::from_millis(250);
+/// For one origin in one round, so that a dead one does not hold up the others.
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+type States = HashMap<StreamName, Vec<Event>>;
+
+/// Ends with the cluster.
+pub(crate) async fn keep(context: &Context) {
+    let (mut views, mut copies) =
+        (context.cluster.view(), HashMap::<(NodeId, Incarnation), States>::new());
+    loop {
+        let view = views.borrow_and_update().clone();
+        let has_older_node = {
+            let mut settings = context.streams.event_settings().write();
+            settings.copied_state.retain(|stream, _| {
+                view.stream(stream).is_some_and(|record| record.owner().is_some())
+            });
+            settings.older_node.is_some()
+        };
+        let origins =
+            versions::others(context).into_iter().filter(|node| node.role == Role::Origin);
+        copies = origins
+            .map(|node| (node.id, node.incarnation))
+            .map(|key| (key, copies.remove(&key).unwrap_or_default()))
+            .collect();
+        if !copies.is_empty() && !has_older_node {
+            let current = context.streams.event_states().into_iter().collect();
+            let rounds = copies.iter_mut().map(|((node, _), copied)| {
+                tokio::time::timeout(TIMEOUT, send_changes(context, *node, copied, &current))
+            });
+            // The next round sends what this one could not.
+            join_all(rounds.collect::<Vec<_>>()).await;
+        }
+        tokio::select! {
+            changed = views.changed() => if changed.is_err() { return },
+            _ = headwater_media::tick::next(INTERVAL), if !copies.is_empty() => {}
+        }
+    }
+}
+
+/// Makes what an origin has `copied` equal to `current`.
+async fn send_changes(context: &Context, node: NodeId, copied: &mut States, current: &States) {
+    copied.retain(|stream, _| context.streams.owned(stream).is_some());
+    let cleared = copied
+        .keys()
+        .filter(|stream| !current.contains_key(*stream))
+        .map(|stream| (stream.clone(), Vec::new()));
+    let changed = current.iter().filter(|(stream, state)| copied.get(*stream) != Some(state));
+    let changes: Vec<_> =
+        changed.map(|(stream, state)| (stream.clone(), state.clone())).chain(cleared).collect();
+    for (stream, state) in changes {
+        let call = Call::CopyState {
+            stream: stream.clone(),
+            state: state.iter().map(Message::of).collect(),
+        };
+        match calls::ask(context, node, &call).await {
+            Ok(true) if state.is_empty() => drop(copied.remove(&stream)),
+            Ok(true) => drop(copied.insert(stream, state)),
+            Ok(false) => {}
+            Err(error) => return tracing::debug!(%node, ?error, "cannot copy a stream's state yet"),
+        }
+    }
+}
+
+/// Returns false if this origin does not know the stream as another's.
+pub(crate) fn store(context: &Context, stream: StreamName, state: &[Message]) -> bool {
+    let owner = context.cluster.view().borrow().stream(&stream).and_then(|record| record.owner());
+    let is_anothers = owner.is_some_and(|owner| owner.node != context.cluster.node());
+    if is_anothers {
+        let state = state.iter().filter_map(Message::to_event).collect();
+        context.streams.event_settings().write().copied_state.insert(stream, state);
+    }
+    is_anothers
+}
