@@ -59,6 +59,11 @@ run_long_rewind() {
   prepare_e2e && step rewind run_specs rewind
 }
 
+describe 'long sports' '--strict --release' '4 min' 'Events, captions, replays and angles, against the times drawn into the frames.'
+run_long_sports() {
+  prepare_e2e && step sports run_specs sports
+}
+
 describe 'long first-frame' '--count=60 --release' '12 min' \
   "Compares the library's time to the first frame with that of the node program at E2E_BASELINE."
 run_long_first_frame() {

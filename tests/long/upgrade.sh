@@ -4,7 +4,7 @@
 describe 'long upgrade' --release '2 min' 'Upgrades a cluster of the last release node by node under bids, and runs a sale in its old room.'
 run_long_upgrade() {
   step "set up upgrade" need_apt faketime=faketime && step "build $LAST_RELEASE" build_last_release &&
-    prepare_e2e && step upgrade run_specs ../long/upgrade
+    prepare_e2e && step upgrade run_specs ../long/upgrade ../long/mixed
 }
 
 # Builds its optimized program, E2E_RELEASED, unless that exists. The first build takes about 25 minutes.

@@ -5,8 +5,8 @@
 E2E_UNTIMED=(api asleep operations package pages record recorded remotes renewal resume rewind rooms sale sale-api
   screens sources studio)
 # The same holds for these, whose two lists also run side by side.
-E2E_FIRST=(dash rewind-cluster)
-E2E_SECOND=(publisher events badlink access archive awake clockcode lateness servers session ticker)
+E2E_FIRST=(dash rewind-cluster data)
+E2E_SECOND=(publisher events badlink access archive awake clockcode feed lateness servers session ticker)
 SPEC_TIMEOUT_MS=900000
 
 describe e2e '[FILE…] --release' '30 min' \

@@ -82,9 +82,10 @@ export async function startNode(
     HEADWATER_JOIN_TOKEN: joinToken(join, relay),
     ...(relay && { HEADWATER_CLUSTER__ROLE: 'relay' }),
   };
+  const demo = command === 'demo' && { HEADWATER_DEMO__SPORTS: 'false' };
   const [file, ...words] = [...(favoured ? [FAVOUR] : []), binary, command, '--data', data, ...args];
   const launch = (log) =>
-    new Program(log, file, words, { RUST_LOG: process.env.RUST_LOG ?? 'info', ...listen, ...member, ...env });
+    new Program(log, file, words, { RUST_LOG: process.env.RUST_LOG ?? 'info', ...listen, ...demo, ...member, ...env });
   const program = launch(name);
   const url = `http://127.0.0.1:${at.http}`;
   const node = {

@@ -1,0 +1,53 @@
+// The demo's match page, and events that a page publishes.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { openCustomer } from '../lib/customer.mjs';
+import { useFixture } from '../lib/fixture.mjs';
+import { segmentWith } from '../lib/match.mjs';
+import { checkScreen } from '../lib/screens.mjs';
+
+const fixture = useFixture('match', {
+  command: 'demo',
+  env: { HEADWATER_DEMO__SPORTS: 'true', HEADWATER_DEMO__WIDTH: '64', HEADWATER_DEMO__HEIGHT: '64' },
+});
+
+test('a visitor sees the score, changes the camera, replays and chats', async (t) => {
+  const page = await fixture.open('page', '/examples/match/match/main');
+  t.after(() => page.context().close());
+  await page.locator('#score', { hasText: /Red \d : \d Blue/ }).waitFor();
+  await page.getByLabel('Captions').selectOption('Deutsch');
+  await page.getByLabel('Message').fill('Offside!');
+  await page.keyboard.press('Enter');
+  await page.getByRole('log').getByText('Offside!').waitFor();
+  await page.getByRole('button', { name: 'Slow motion' }).click();
+  await page.getByRole('button', { name: 'Replay 0.4×' }).waitFor();
+  await page.getByRole('button', { name: 'goal camera' }).click();
+  await page.getByRole('button', { name: 'goal camera', pressed: true }).waitFor();
+  await checkScreen(page, 'match');
+});
+
+test('a page’s publisher sends events, and learns why one is refused', async (t) => {
+  const page = await openCustomer(t, fixture, 'events', '');
+  const answers = await page.evaluate(async (url) => {
+    const { Publisher } = await import(`${url}/sdk/publisher.js`);
+    const publisher = new Publisher({
+      src: `${url}/studio`,
+      stream: await navigator.mediaDevices.getUserMedia({ video: { width: 160 } }),
+    });
+    const send = (...event) =>
+      publisher.sendEvent(...event).then(
+        ({ late }) => `late: ${late}`,
+        ({ reason }) => reason,
+      );
+    const before = await send('lot', 6);
+    await publisher.start();
+    return Promise.all([
+      before,
+      send('', 1),
+      send('lot', 'x'.repeat(9000)),
+      send('lot', 'seven'.repeat(1600), { state: true }),
+    ]);
+  }, fixture.node.url);
+  [/not live/, /track/, /8 KiB/, /late: false/].forEach((wanted, at) => assert.match(answers[at], wanted));
+  await segmentWith(fixture.node, 'studio', ['seven'.repeat(1600)]);
+});
