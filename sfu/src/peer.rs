@@ -361,6 +361,10 @@ impl Peer {
     ) {
         let Role::Viewer(viewer) = &mut self.role else { return };
         change(viewer);
+        // A viewer who starts gets the state ahead of the keyframe.
+        if viewer.events.channel.flush(&mut self.rtc) {
+            self.input(Input::Timeout(now.instant), now, out);
+        }
         self.pump(now, out);
     }
 

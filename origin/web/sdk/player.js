@@ -726,6 +726,9 @@ export class Player extends PlayerBase {
   #onPlaying() {
     // After an outage the stream may have another recording, or other languages.
     if (!this.#hasPlayed) this.#status.refresh();
+    // The first frame may come before its seek has ended. WebRTC has no playhead.
+    const start = !this.#hasPlayed && this.#engine?.name !== 'webrtc' && this.#engine?.captureTime(null);
+    if (start) this.#feed.advance(start);
     this.#hasPlayed = true;
     this.#outageAt = -Infinity;
     this.#tally.notePlaying();
