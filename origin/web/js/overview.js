@@ -11,6 +11,11 @@ import { Spark, bitrate, copy, element, find, lasted, milliseconds, number, show
 const REFRESH_MS = 2000;
 /** Two minutes. */
 const CURVE_POINTS = 60;
+/** The pages of the demo's streams. */
+const EXAMPLES = [
+  { name: 'demo', page: 'auction', label: 'Auction' },
+  { name: 'match/main', page: 'match', label: 'Match' },
+];
 const list = find('#streams');
 const empty = find('#empty');
 const state = find('#state');
@@ -202,9 +207,9 @@ function card(stream) {
       'div',
       { class: 'actions' },
       element('a', { class: 'button main small', href: play }, 'Play'),
-      ...(stream.name === 'demo'
-        ? [element('a', { class: 'button small', href: '/examples/auction/demo' }, 'Auction')]
-        : []),
+      ...EXAMPLES.filter(({ name }) => name === stream.name).map(({ page, name, label }) =>
+        element('a', { class: 'button small', href: `/examples/${page}/${name}` }, label),
+      ),
       element('a', { class: 'button small', href: `/hls/${stream.name}/index.m3u8` }, 'Playlist'),
       element('button', { class: 'small', type: 'button', 'data-tree': stream.name }, 'Tree'),
     ),
