@@ -336,6 +336,7 @@ impl Format {
             TrackKind::Audio => ("mp4a.40.2".into(), 48_000, (48_000, 2)),
         };
         Self {
+            captions: None,
             track: track.kind(),
             number: track.number,
             language: None,

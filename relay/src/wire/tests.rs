@@ -205,7 +205,8 @@ fn malicious_groups_are_errors() {
     let large = decode(&with(&[0, 0x80, 0x80, 0x80, 1]), 1);
     assert!(matches!(large, Err(WireError::TooLong { what: "frame", .. })), "{large:?}");
     // Unknown flags, bytes after the end, an endless number.
-    assert!(decode(&with(&[0x40]), 1).is_err());
+    assert!(decode(&with(&[0x41]), 1).is_err());
+    assert!(decode(&with(&[0xc0]), 1).is_err());
     assert!(decode(&with(&[0x80, 0, 0]), 1).is_err());
     assert!(
         decode(&with(&[2, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff]), 1).is_err()

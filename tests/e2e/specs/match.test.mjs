@@ -1,7 +1,7 @@
 // The demo's match page, and events that a page publishes.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { openCustomer } from '../lib/customer.mjs';
+import { openCustomer, untilElement } from '../lib/customer.mjs';
 import { useFixture } from '../lib/fixture.mjs';
 import { segmentWith } from '../lib/match.mjs';
 import { checkScreen } from '../lib/screens.mjs';
@@ -23,6 +23,7 @@ test('a visitor sees the score, changes the camera, replays and chats', async (t
   await page.getByRole('button', { name: 'Replay 0.4×' }).waitFor();
   await page.getByRole('button', { name: 'goal camera' }).click();
   await page.getByRole('button', { name: 'goal camera', pressed: true }).waitFor();
+  await page.locator('#score', { hasText: /Red \d : \d Blue/ }).waitFor();
   await checkScreen(page, 'match');
 });
 
@@ -50,4 +51,22 @@ test('a page’s publisher sends events, and learns why one is refused', async (
   }, fixture.node.url);
   [/not live/, /track/, /8 KiB/, /late: false/].forEach((wanted, at) => assert.match(answers[at], wanted));
   await segmentWith(fixture.node, 'studio', ['seven'.repeat(1600)]);
+});
+
+test('a replay of a stream without video says so', async (t) => {
+  const { url } = fixture.node;
+  const body = `<headwater-player id="player" src="${url}/radio" autoplay muted></headwater-player>`;
+  const page = await openCustomer(t, fixture, 'radio', body);
+  await page.evaluate(async (origin) => {
+    const { Publisher } = await import(`${origin}/sdk/publisher.js`);
+    const stream = await navigator.mediaDevices.getUserMedia({ audio: true });
+    await new Publisher({ src: `${origin}/radio`, stream }).start();
+  }, url);
+  await untilElement(page, 'player', 'it plays', ({ state, stats }) => state === 'playing' && stats.audioCodec);
+  const reason = await page.evaluate(async () => {
+    const reasons = [];
+    window.player.addEventListener('error', ({ detail }) => reasons.push(detail.reason));
+    return (await window.player.replay()) || reasons.join();
+  });
+  assert.match(reason, /has no video/);
 });

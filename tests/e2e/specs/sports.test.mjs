@@ -37,6 +37,10 @@ async function publish(t, stream, options) {
 function logEvents() {
   window.log = [];
   let replay;
+  // An animation frame follows all callbacks of the same video frame.
+  const noteData = () => requestAnimationFrame(() => (window.firstData = window.player.data));
+  const awaitFrame = ({ target }) => target.video.requestVideoFrameCallback(noteData);
+  document.addEventListener('state', awaitFrame, { capture: true, once: true });
   for (const type of ['state', 'data', 'captions', 'angle', 'replay', 'replay-data', 'error']) {
     const note = ({ detail, target }) => {
       if (type === 'replay') replay = detail.replay;
@@ -97,14 +101,10 @@ async function checkTicks(t, camera, poster, viewers) {
     const [score, ...rest] = await untilLogged(page, 'data', ({ data }) => data === times.at(-1));
     // A player that starts in the past may see the end of the round before.
     const ticks = rest.filter(({ data }) => !(data < first));
-    const order = await page.evaluate(() => window.log.map(({ track, state }) => track ?? state));
-    assert.ok(
-      order.indexOf('score') < order.indexOf('playing'),
-      `${name} has the score with its first frame: ${order.slice(0, 5)}`,
-    );
     assert.deepEqual(
-      [score.data, await page.evaluate(() => window.player.data)],
-      [{ home: 1 }, { score: { home: 1 } }],
+      [{ score: score.data }, ...(await page.evaluate(() => [window.firstData, window.player.data]))],
+      Array(3).fill({ score: { home: 1 } }),
+      `${name} has the score from its first frame on`,
     );
     assert.deepEqual(
       ticks.map(({ data }) => data),
@@ -131,6 +131,8 @@ test('200 events fire once and with their frames, at the origin and behind two r
   t.after(() => Promise.all(relays.nodes.map((one) => one.kill())));
   await post(node, 'data/one', 'events', { track: 'score', data: { home: 1 }, state: true });
   const leaf = await relays.leafOf('data/one');
+  // By HTTP a viewer starts a little in the past, and must not have the score there.
+  await segmentWith(node, 'data/one', ['home'], { isNew: true });
   const viewers = Object.entries({ origin: node, leaf }).flatMap((place) => PROTOCOLS.map((one) => [...place, one]));
   for (const together of STRICT ? viewers.map((one) => [one]) : [viewers]) await checkTicks(t, camera, leaf, together);
 });
@@ -330,6 +332,8 @@ async function startReplay(options) {
   return { takenMs: Math.round(performance.now() - began), first };
 }
 
+const drawnInAngle = (page) => page.evaluate(() => window.drawn(window.player.player.sports.angles.video));
+
 /** Of a second match, which is recorded during the next test for the one after it. */
 let recordedGoal;
 
@@ -396,7 +400,10 @@ test('a viewer changes to a slower encoder’s angle, and replays from either wi
     await new Promise((resolve) => room.addEventListener('state', resolve));
   }, node.url);
   const directed = { from: Date.now() - 8000, to: Date.now() - 2000, angle: 'match/goal', rate: 0.25 };
-  assert.equal((await send(node, 'POST', '/api/v1/rooms/match/main/-/replays', directed)).status, 202);
+  const direct = (change) => send(node, 'POST', '/api/v1/rooms/match/main/-/replays', { ...directed, ...change });
+  for (const [member, wrong] of Object.entries({ from: Date.now() + 60_000, to: directed.from, rate: 3, angle: 'x' }))
+    assert.match((await (await direct({ [member]: wrong })).json()).detail, new RegExp(`^.${member}. must`));
+  assert.equal((await direct()).status, 202);
   await page.getByRole('button', { name: 'Replay 0.25×' }).click();
   await untilLogged(page, 'replay', ({ replay }) => replay === null);
   assert.equal(await page.evaluate(() => window.player.replay({ to: Date.now() - 3_600_000 })), false);
@@ -408,6 +415,9 @@ test('a viewer changes to a slower encoder’s angle, and replays from either wi
   await untilLogged(page, 'angle', ({ angle }) => angle === 'match/main');
   fixture.keep(publishCamera(node, 'match/goal', { start: main.start, delayMs: 100 }));
   await untilLogged(page, 'angle', ({ angle }) => angle === 'match/goal');
+  await main.kill();
+  const later = soon(goal);
+  await until('the angle goes on without the first stream', async () => (await drawnInAngle(page)) > later);
 });
 
 test('in the past, another angle has the score’s events, and follows seeks, also while paused', async (t) => {
@@ -417,7 +427,7 @@ test('in the past, another angle has the score’s events, and follows seeks, al
   await untilLogged(page, 'replay-data', ({ data }) => data === 'then');
   const showsFrom = (least, most) =>
     until(`the angle is at ${least}`, async () => {
-      const shown = await page.evaluate(() => window.drawn(window.player.player.sports.angles.video));
+      const shown = await drawnInAngle(page);
       assert.equal((await logOf(page, 'angle')).at(-1).angle, 'past/goal');
       assert.ok(shown >= least && shown <= most, `${shown}`);
       return true;
@@ -428,6 +438,10 @@ test('in the past, another angle has the score’s events, and follows seeks, al
   await showsFrom(time - 1000 - 2 * FRAME_MS, time - 1000 + 2 * FRAME_MS);
   await page.evaluate(() => window.player.play());
   await showsFrom(time, Infinity);
+  assert.ok(await page.evaluate((at) => window.player.replay({ from: at - 2000, to: at, rate: 0.25 }), start + time));
+  await page.getByRole('button', { name: 'Replay 0.25×' }).click();
+  await untilLogged(page, 'replay', ({ replay }) => replay === null);
+  assert.equal(await page.evaluate(() => window.player.live), false, 'ending a replay keeps the place');
   assert.deepEqual(
     (await logOf(page, 'error')).filter(({ code }) => code.startsWith('no-')),
     [],
