@@ -155,7 +155,9 @@ test('events need the right to publish, a replay takes no session, and an offset
 
 test('the state outlasts the loss of its origin, and a switch to the backup', async () => {
   const [lost, second, third] = origins;
-  await Promise.all([lost.kill(), camera.kill()]);
+  await lost.kill();
+  const unconfirmed = send(relay, 'POST', `/api/v1/streams/${STREAM}/-/events`, { track: 'a', data: 1 });
+  await camera.kill();
   await until(
     'another origin has the stream',
     async () => {
@@ -165,6 +167,7 @@ test('the state outlasts the loss of its origin, and a switch to the backup', as
     },
     40_000,
   );
+  assert.equal((await unconfirmed).status, 503, 'an event for the dead origin is not confirmed');
   keep(publishCamera(third, `${STREAM}?role=backup`));
   await segmentWith(relay, STREAM, ['two-one'], { isNew: true });
   const hasBackup = (state) => async () =>
