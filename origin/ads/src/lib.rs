@@ -34,6 +34,7 @@ use headwater_live::ingest::PlacedCue;
 use headwater_media::ad_break::Ad;
 use headwater_media::scte35::{Cue, CueKind};
 use headwater_media::{AdBreak, StreamName, WallTime};
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 
 use self::schedule::Outcome;
@@ -80,6 +81,8 @@ pub struct AdService {
     context: Arc<Context>,
     rules: Rules<AdRule>,
     breaks: watch::Sender<Breaks>,
+    /// Of the shared values that `breaks` is from. Its lock keeps an older view from replacing a newer.
+    version: Mutex<Option<u64>>,
 }
 
 #[async_trait]
@@ -111,7 +114,8 @@ impl Capability for AdService {
 
 impl AdService {
     pub fn new(context: &Arc<Context>, rules: Rules<AdRule>) -> Arc<Self> {
-        Arc::new(Self { context: Arc::clone(context), rules, breaks: watch::Sender::default() })
+        let (breaks, version) = Default::default();
+        Arc::new(Self { context: Arc::clone(context), rules, breaks, version })
     }
 
     /// The rule of a stream that may have ads. One that cannot be read has no slate.
@@ -139,21 +143,25 @@ impl AdService {
         all
     }
 
+    /// Takes the breaks from this node's view of the cluster, and puts them on the broadcasts.
+    fn refresh(&self) {
+        let mut known = self.version.lock();
+        let view = self.context.cluster.view().borrow().clone();
+        if known.replace(view.config().version) != Some(view.config().version) {
+            let all = self.read(&view);
+            self.breaks.send_if_modified(|breaks| std::mem::replace(breaks, all) != *breaks);
+        }
+        for broadcast in self.context.streams.list() {
+            let breaks = self.breaks.borrow().get(broadcast.name()).cloned();
+            broadcast.set_ad_breaks(breaks.unwrap_or_default());
+        }
+    }
+
     /// Keeps the broadcasts' breaks current.
     async fn follow(&self) {
-        let (mut views, mut streams, mut known) =
-            (self.context.cluster.view(), self.context.streams.watch(), None);
+        let (mut views, mut streams) = (self.context.cluster.view(), self.context.streams.watch());
         loop {
-            let view = views.borrow_and_update().clone();
-            if known.replace(view.config().version) != Some(view.config().version) {
-                let all = self.read(&view);
-                self.breaks.send_if_modified(|breaks| std::mem::replace(breaks, all) != *breaks);
-            }
-            for broadcast in self.context.streams.list() {
-                broadcast.set_ad_breaks(
-                    self.breaks.borrow().get(broadcast.name()).cloned().unwrap_or_default(),
-                );
-            }
+            self.refresh();
             tokio::select! {
                 changed = views.changed() => if changed.is_err() { return },
                 _ = streams.changed() => {}
@@ -206,7 +214,10 @@ impl AdService {
             stored.take_if(|breaks| breaks.is_empty());
             result
         };
-        BREAKS.change(&self.context.cluster, stream, change).await
+        let result = BREAKS.change(&self.context.cluster, stream, change).await?;
+        // The caller's next request may come before `follow` runs.
+        self.refresh();
+        Ok(result)
     }
 
     /// Adds a break with `ad`, or else with the ad server's. `None` if it would overlap another.

@@ -2,8 +2,9 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::routing::get;
-use headwater_context::Capability as _;
+use headwater_context::Capability;
 use headwater_context::testing::{OPERATOR, STRANGER, TestNode};
+use headwater_http::api::Api;
 use serde_json::json;
 use tokio::net::TcpListener;
 
@@ -38,6 +39,33 @@ async fn a_break_is_added_reaches_a_waiting_player_and_is_withdrawn() {
     assert_eq!(node.send(STRANGER, &end, "").await.0, 401);
     assert_eq!(node.send(OPERATOR, &end, "").await.0, 204);
     node.until(LIST, |list| list["breaks"] == json!([])).await;
+}
+
+/// The API without the task that follows the cluster, as when that task is late.
+struct ApiOnly(Arc<AdService>);
+
+impl Capability for ApiOnly {
+    fn api(self: Arc<Self>, api: &mut Api) {
+        Arc::clone(&self.0).api(api);
+    }
+}
+
+#[tokio::test]
+async fn a_confirmed_change_is_in_the_list_and_on_the_broadcast() {
+    let mut node = TestNode::start(&[SCHEMA], "").await;
+    let ads = AdService::new(&node.context, node.rules.share());
+    node.serve(Arc::new(ApiOnly(ads)));
+    let (publisher, _session) = node.publish("a/b").await;
+    let body = json!({ "duration": "30s", "start": node.context.clock.now().0 / 1_000 + 600_000 });
+    let (_, added) = node.send(OPERATOR, ADD, &body.to_string()).await;
+    assert_eq!(node.send(OPERATOR, LIST, "").await.1["breaks"], json!([added]));
+    assert_eq!(publisher.broadcast().ad_breaks().len(), 1);
+
+    let end =
+        format!("DELETE /api/v1/streams/a/b/-/interstitials/{}", added["id"].as_str().unwrap());
+    assert_eq!(node.send(OPERATOR, &end, "").await.0, 204);
+    assert_eq!(node.send(OPERATOR, LIST, "").await.1["breaks"], json!([]));
+    assert!(publisher.broadcast().ad_breaks().is_empty());
 }
 
 #[tokio::test]
