@@ -65,15 +65,4 @@ impl EventChannel {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_full_queue_refuses_a_message_and_keeps_the_others() {
-        let mut channel = EventChannel::default();
-        assert!(channel.queue(vec![0; QUEUE_BYTES_MAX - 1]));
-        assert!(!channel.queue(vec![1; 2]));
-        assert!(channel.queue(vec![2]));
-        assert_eq!(channel.queue.iter().map(|message| message[0]).collect::<Vec<_>>(), [0, 2]);
-    }
-}
+mod tests;
