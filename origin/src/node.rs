@@ -86,7 +86,6 @@ pub struct Node {
     addresses: Addresses,
     context: Arc<Context>,
     services: Arc<Services>,
-    access: Arc<SharedAccess>,
     rules: StreamRules,
 }
 
@@ -203,6 +202,7 @@ impl Node {
                 capabilities.all.clone(),
             ),
             capabilities,
+            access: shared_access,
             removal: Default::default(),
             certificates: tls.certificates.clone(),
             thumbnails: Thumbnails::new(&options::video(app.config.tree())),
@@ -211,20 +211,7 @@ impl Node {
                 rtmps: tls.rtmps.as_ref().map(RtmpServer::local_addr).transpose()?,
             },
         });
-        Ok(Self {
-            app,
-            holder,
-            news,
-            http,
-            rtmp,
-            srt,
-            tls,
-            addresses,
-            context,
-            services,
-            access: shared_access,
-            rules,
-        })
+        Ok(Self { app, holder, news, http, rtmp, srt, tls, addresses, context, services, rules })
     }
 
     /// The bound addresses of HTTPS and RTMPS.
@@ -264,20 +251,8 @@ impl Node {
     /// # Errors
     /// The data folder cannot be written.
     pub async fn run(self, shutdown: CancellationToken) -> anyhow::Result<()> {
-        let Self {
-            app,
-            holder,
-            news,
-            http,
-            rtmp,
-            srt,
-            tls,
-            addresses,
-            context,
-            services,
-            access,
-            rules,
-        } = self;
+        let Self { app, holder, news, http, rtmp, srt, tls, addresses, context, services, rules } =
+            self;
         let tree = &*context.startup;
         log_startup(&app, &addresses, services.addresses);
         let (drain, force) = (CancellationToken::new(), CancellationToken::new());
@@ -297,7 +272,7 @@ impl Node {
             background.spawn(Arc::clone(capability).run());
         }
         background.spawn(rules.run());
-        background.spawn(access.run());
+        background.spawn(Arc::clone(&services.access).run());
         background.spawn(app.access.clone().run());
         for renewal in tls.renewals {
             background.spawn(renewal);

@@ -2,7 +2,7 @@
 //! that all nodes use.
 
 use crate::Mesh;
-use headwater_context::problems::{check_proposal, proposal_problem};
+use headwater_context::problems::{catch_up, check_proposal, proposal_problem};
 use headwater_http::Problem;
 use headwater_http::api::{Api, Call, Json, NoContent, Parameter};
 use headwater_http::errors;
@@ -251,6 +251,7 @@ async fn set(mesh: Arc<Mesh>, call: Call<TreeChange>) -> Result<NoContent, Probl
         }
     }
     check_proposal(context.cluster.propose(tree_policy::set_options(&view, options)).await)?;
+    catch_up(&context.cluster).await;
     let Options { gateways, max_children } = options;
     tracing::info!(peer = %call.peer, gateways, max_children, "changed the tree settings by API request");
     Ok(NoContent)

@@ -81,11 +81,10 @@ impl SharedAccess {
         if let Some(secret) = cluster.origin_secret("pass") {
             access.set_pass_secret(&secret);
         }
-        let view = cluster.view().borrow().clone();
         let (applied, unreadable_lists) = Default::default();
         let shared =
             Self { access, cluster, own: watch::Sender::default(), applied, unreadable_lists };
-        shared.apply_revocations(&view);
+        shared.apply_revocations();
         shared.configure(own);
         Arc::new(shared)
     }
@@ -120,7 +119,7 @@ impl SharedAccess {
             let view = views.borrow_and_update().clone();
             let version = Some(view.config().version);
             if std::mem::replace(&mut config, version) != version {
-                self.apply_revocations(&view);
+                self.apply_revocations();
                 self.apply(false);
             }
             if views.changed().await.is_err() {
@@ -129,8 +128,12 @@ impl SharedAccess {
         }
     }
 
-    fn apply_revocations(&self, view: &View) {
-        Revocations::of(view).apply(&self.access, &mut self.unreadable_lists.lock());
+    /// Puts the revocations that this node knows of in force.
+    pub(crate) fn apply_revocations(&self) {
+        // Locked first, so that an older view never replaces a newer.
+        let mut reported = self.unreadable_lists.lock();
+        let view = self.cluster.view().borrow().clone();
+        Revocations::of(&view).apply(&self.access, &mut reported);
     }
 
     fn apply(&self, own_changed: bool) {

@@ -9,6 +9,7 @@ use headwater_transcode::video::Thumbnails;
 use headwater_webrtc::WebRtcService;
 use tokio::sync::{Mutex, watch};
 
+use crate::access::SharedAccess;
 use crate::app::{App, TlsAddresses};
 use crate::capabilities::Capabilities;
 use crate::reload::Reloader;
@@ -16,6 +17,7 @@ use crate::reload::Reloader;
 /// What the routes of a whole node have, and those that a program makes from an [`App`] lack.
 pub(crate) struct Services {
     pub(crate) capabilities: Capabilities,
+    pub(crate) access: Arc<SharedAccess>,
     pub(crate) reloader: Arc<Reloader>,
     /// Answers ACME's challenges.
     pub(crate) certificates: Option<Arc<Certificates>>,

@@ -19,6 +19,7 @@ mod full_disk;
 mod guards;
 mod kept;
 mod load;
+mod own_changes;
 mod partition;
 mod quorum;
 mod relay;

@@ -50,6 +50,10 @@ async fn revoke(site: Arc<Site>, call: Call) -> Result<NoContent, Problem> {
             Problem::new(status, "access-unavailable", "Cannot check access", error.to_string())
         }
     })?;
+    // The token's next request may come before the task that follows the cluster runs.
+    if let Some(services) = &site.services {
+        services.access.apply_revocations();
+    }
     tracing::info!(peer = %call.peer, ?jti, "revoked a token");
     Ok(NoContent)
 }

@@ -16,7 +16,7 @@ use headwater_cluster::state::JOIN_TOKEN_LIFE_MS_MAX;
 use headwater_cluster::view::View;
 use headwater_config::{ClusterSection, Input, NodeRole, Value};
 use headwater_context::problems::{
-    RETRY_SECONDS, check_proposal, failed, no_such_node, proposal_problem, refused,
+    RETRY_SECONDS, catch_up, check_proposal, failed, no_such_node, proposal_problem, refused,
 };
 use headwater_http::Problem;
 use headwater_http::api::{Call, Created, Json, NoContent, Parameter, Scope};
@@ -246,6 +246,7 @@ fn token_request(request: TokenRequest) -> Result<(Role, Duration, Option<String
 async fn drain(site: Arc<Site>, call: Call) -> Result<NoContent, Problem> {
     let node = node_in_path(&site, &call)?;
     check_proposal(site.app.cluster.drain(node).await)?;
+    catch_up(&site.app.cluster).await;
     tracing::info!(%node, peer = %call.peer, "draining the node by API request");
     Ok(NoContent)
 }
@@ -253,6 +254,7 @@ async fn drain(site: Arc<Site>, call: Call) -> Result<NoContent, Problem> {
 async fn end_drain(site: Arc<Site>, call: Call) -> Result<NoContent, Problem> {
     let node = node_in_path(&site, &call)?;
     check_proposal(site.app.cluster.end_drain(node).await)?;
+    catch_up(&site.app.cluster).await;
     tracing::info!(%node, peer = %call.peer, "stopped draining the node by API request");
     Ok(NoContent)
 }
@@ -268,6 +270,9 @@ async fn remove(site: Arc<Site>, call: Call) -> Result<Option<Json<Removed>>, Pr
         return Err(Problem::new(StatusCode::CONFLICT, "last-origin", "Last origin", detail));
     }
     let lost_rooms = remove_node(&site, node, call.flag(&FORCE)).await?;
+    if node != site.app.cluster.node() {
+        catch_up(&site.app.cluster).await;
+    }
     tracing::warn!(%node, peer = %call.peer, lost_rooms = lost_rooms.len(), "removed the node by API request");
     Ok((!lost_rooms.is_empty()).then_some(Json(Removed { lost_rooms })))
 }
