@@ -165,7 +165,8 @@ fn whole(track: &Track) -> usize {
 
 /// The time from each frame's creation to its arrival, in milliseconds.
 async fn delays(track: Track) -> Vec<i64> {
-    let (mut cursor, mut delays) = (track.read(Start::Next), Vec::new());
+    // The first group may begin before this task runs.
+    let (mut cursor, mut delays) = (track.read(Start::Oldest), Vec::new());
     loop {
         match cursor.next().await {
             Item::Frame(at) => {

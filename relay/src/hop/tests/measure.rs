@@ -13,7 +13,8 @@ const SECONDS: u64 = 20;
 
 /// The time from each frame's writing to its reading, in microseconds.
 async fn read(track: Track) -> Vec<i64> {
-    let mut cursor = track.read(Start::Next);
+    // The first group may begin before this task runs.
+    let mut cursor = track.read(Start::Oldest);
     let mut delays = Vec::new();
     loop {
         match cursor.next().await {
