@@ -9,6 +9,7 @@ pub mod measure;
 pub mod meeting;
 mod metric_help;
 pub mod metrics;
+pub mod own_changes;
 pub mod problems;
 pub mod shared_map;
 pub mod stream_rules;

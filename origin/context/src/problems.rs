@@ -1,6 +1,6 @@
 //! The responses when the cluster cannot be read or changed.
 
-use headwater_cluster::cluster::{Cluster, ProposeError, SharedError};
+use headwater_cluster::cluster::{ProposeError, SharedError};
 use headwater_cluster::command::{Answer, Refusal};
 use headwater_http::Problem;
 use headwater_http::errors::{self, invalid};
@@ -16,13 +16,6 @@ pub fn check_proposal(answer: Result<Answer, ProposeError>) -> Result<(), Proble
         Ok(Answer::Refused(refusal)) => Err(refused(&refusal)),
         Ok(_) => Ok(()),
         Err(error) => Err(proposal_problem(&error)),
-    }
-}
-
-/// Waits until this node shows a committed change. The change stands even if the wait fails.
-pub async fn catch_up(cluster: &Cluster) {
-    if let Err(error) = cluster.linearizable().await {
-        tracing::warn!(%error, "a change is committed, but this node may not show it yet");
     }
 }
 

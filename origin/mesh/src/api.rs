@@ -2,7 +2,8 @@
 //! that all nodes use.
 
 use crate::Mesh;
-use headwater_context::problems::{catch_up, check_proposal, proposal_problem};
+use headwater_context::own_changes::catch_up;
+use headwater_context::problems::{check_proposal, proposal_problem};
 use headwater_http::Problem;
 use headwater_http::api::{Api, Call, Json, NoContent, Parameter};
 use headwater_http::errors;

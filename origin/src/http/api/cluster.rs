@@ -15,8 +15,9 @@ use headwater_cluster::id::NodeId;
 use headwater_cluster::state::JOIN_TOKEN_LIFE_MS_MAX;
 use headwater_cluster::view::View;
 use headwater_config::{ClusterSection, Input, NodeRole, Value};
+use headwater_context::own_changes::catch_up;
 use headwater_context::problems::{
-    RETRY_SECONDS, catch_up, check_proposal, failed, no_such_node, proposal_problem, refused,
+    RETRY_SECONDS, check_proposal, failed, no_such_node, proposal_problem, refused,
 };
 use headwater_http::Problem;
 use headwater_http::api::{Call, Created, Json, NoContent, Parameter, Scope};
