@@ -80,13 +80,19 @@ test('an LL-HLS player picks up a track that appears later', { concurrency: true
   ),
 );
 
+/** The texts of a stream's video and audio playlists. */
+function mediaPlaylists(stream) {
+  const load = async (kind) => (await fetch(`${fixture.node.url}/hls/${stream}/-/${kind}/index.m3u8`)).text();
+  return Promise.all(['video', 'audio'].map(load));
+}
+
 test("LL-HLS players keep playing, and new ones start, after the publisher's link was down for 3 s", async () => {
   const publisher = await publishPattern(fixture, 'dead-link');
   const early = await playAll(fixture, 'dead-link', { whep: false });
   /** For both playlists: the discontinuities listed now, the total so far, and the time at which the last resumes. */
   const discontinuities = async () => {
-    const kinds = ['video', 'audio'].map(async (kind) => {
-      const text = await (await fetch(`${fixture.node.url}/hls/dead-link/-/${kind}/index.m3u8`)).text();
+    const playlists = await mediaPlaylists('dead-link');
+    return playlists.map((text) => {
       const listed = text.split('#EXT-X-DISCONTINUITY\n').length - 1;
       const gone = Number(text.match(/#EXT-X-DISCONTINUITY-SEQUENCE:(\d+)/)?.[1] ?? 0);
       const [, date] = text
@@ -95,9 +101,10 @@ test("LL-HLS players keep playing, and new ones start, after the publisher's lin
         .match(/DATE-TIME:(.*)/);
       return { listed, all: listed + gone, at: Date.parse(date) };
     });
-    return Promise.all(kinds);
   };
   const [before, connected] = [await discontinuities(), await reconnectCounts(early)];
+  // HTTP is down too: a publisher that still reaches the node by HTTP starts a new session.
+  await publisher.route('**', (route) => route.abort());
   const link = deadLink();
   await sleep(3000);
   link.restore();
@@ -111,6 +118,23 @@ test("LL-HLS players keep playing, and new ones start, after the publisher's lin
     (await discontinuities()).every(({ listed }) => listed > 0),
     'it plays while the discontinuity is still listed',
   );
+  await waitForFrames(early, 'hls', { frames: 60 });
+  await assertNoReconnect(early, 'hls', connected);
+  assert.deepEqual(early.failures, []);
+  for (const page of [late, early, publisher]) await page.context().close();
+});
+
+test('LL-HLS players keep playing, and new ones start, after a publisher that lost only UDP made a new session', async () => {
+  const publisher = await publishPattern(fixture, 'dead-path');
+  const early = await playAll(fixture, 'dead-path', { whep: false });
+  const connected = await reconnectCounts(early);
+  const offered = publisher.waitForRequest((request) => request.method() === 'POST' && /\/whip\//.test(request.url()));
+  const link = deadLink();
+  await offered.finally(link.restore);
+  await until('both playlists list a part after a gap', async () =>
+    (await mediaPlaylists('dead-path')).every((text) => /#EXT-X-GAP\n.*#EXT-X-PART:/s.test(text)),
+  );
+  const late = await playAll(fixture, 'dead-path', { whep: false, query: { late: '1' } });
   await waitForFrames(early, 'hls', { frames: 60 });
   await assertNoReconnect(early, 'hls', connected);
   assert.deepEqual(early.failures, []);
