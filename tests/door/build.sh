@@ -21,17 +21,16 @@ build_programs() {
   cargo build --locked --workspace --bins --test workspace
 }
 
-# build_beside COMMAND: like `build`, but runs COMMAND as soon as the programs exist. The tests are compiled meanwhile,
-# at the lowest priority.
-build_beside() {
-  step "set up build" need_nextest && step "build programs" build_programs && sync || return
-  list_tests nice -n 19 >"$OUT/build.out" 2>&1 &
-  local builder=$!
-  "$1"
-  wait "$builder"
-  step "build tests" report $? "$OUT/build.out"
+# at_lowest_priority COMMAND…: Linux shares the CPU between sessions before it looks at `nice`, and each browser has a
+# session of its own. So the command gets one too, of the least weight.
+at_lowest_priority() {
+  setsid --wait sh -c '[ ! -w /proc/self/autogroup ] || echo 19 >/proc/self/autogroup; exec nice -n 19 "$@"' sh "$@"
+}
+
+# Like `build`, for tests that are being compiled in the background.
+finish_build() {
+  finish_step "build tests"
   built=$?
-  return "$built"
 }
 
 build_release() {

@@ -3,17 +3,23 @@
 
 passed=0
 failed=0
+declare -A step_pids
 
 say() { printf '\n\033[1m== %s\033[0m\n' "$*"; }
 
 # step NAME COMMAND…: runs a step, prints its duration, and adds its tests to the totals. A step
 # without a test summary counts as one test.
 step() {
-  local name=$1 began=$SECONDS status log=$OUT/${1// /-}.log
+  local name=$1 began=$SECONDS log=$OUT/${1// /-}.log
   shift
   say "$name"
   "$@" 2>&1 | tee "$log"
-  status=${PIPESTATUS[0]}
+  conclude "$name" "${PIPESTATUS[0]}" "$began" "$log"
+}
+
+# conclude NAME STATUS BEGAN LOG
+conclude() {
+  local name=$1 status=$2 began=$3 log=$4
   count "$log" "$status"
   if ((status == 0)); then
     printf -- '-- %s: ok, %d s\n' "$name" $((SECONDS - began))
@@ -40,10 +46,26 @@ count() {
   failed=$((failed + bad))
 }
 
-# report STATUS FILE: the result of a step that ran in the background.
-report() {
-  cat "$2"
-  return "$1"
+# start_step NAME COMMAND…: runs a step in the background, until `finish_step`.
+start_step() {
+  "${@:2}" >"$OUT/${1// /-}.out" 2>&1 &
+  step_pids[$1]=$!
+}
+
+# after_step NAME COMMAND…: runs the command when that background step has ended.
+after_step() {
+  tail --pid "${step_pids[$1]}" --follow /dev/null
+  "${@:2}"
+}
+
+# finish_step NAME: prints a background step's output until it ends, and counts it. Its duration is the time waited.
+finish_step() {
+  local began=$SECONDS log=$OUT/${1// /-}.out pid=${step_pids[$1]}
+  say "$1"
+  # The pid of a step that ended long ago may be another process's by now.
+  if jobs -rp | grep -qx "$pid"; then tail --pid "$pid" --follow --lines +1 "$log"; else cat "$log"; fi
+  wait "$pid"
+  conclude "$1" $? "$began" "$log"
 }
 
 # read_only COMMAND…: counts a failure if the command changes the work tree.

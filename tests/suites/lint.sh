@@ -20,8 +20,9 @@ run_scripts() {
   step "set up lint" setup_scripts && step scripts check_scripts
 }
 
+# clippy [WRAPPER…]
 clippy() {
-  nice -n 19 cargo clippy --locked --quiet --workspace --all-targets -- -D warnings
+  "$@" cargo clippy --locked --quiet --workspace --all-targets -- -D warnings
 }
 
 lint_without_building() {
