@@ -237,17 +237,17 @@ fn a_file_that_is_not_synced_is_caught() {
 
 #[test]
 fn damage_that_is_not_noticed_is_caught() {
-    must_be_caught(Bug::DamageUnseen, 0, "is damaged");
+    must_be_caught(Bug::DamageUnseen, 4, "is damaged");
 }
 
 #[test]
 fn a_log_that_is_overwritten_is_caught() {
-    must_be_caught(Bug::Overwrites, 1, "earlier log");
+    must_be_caught(Bug::Overwrites, 2, "earlier log");
 }
 
 #[test]
 fn a_replacement_without_regard_to_the_logs_is_caught() {
-    must_be_caught(Bug::UnguardedReplacement, 3, "no origin ");
+    must_be_caught(Bug::UnguardedReplacement, 6, "no origin ");
 }
 
 #[test]
