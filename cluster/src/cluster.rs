@@ -95,6 +95,11 @@ struct Inner {
     stop: CancellationToken,
 }
 
+crate::prove_thread_safe!(
+    Inner: identity, options, address, mode, view, net, links, detector, proposals, voters_seen,
+    relay_queue, application, call_handler, fault, disk_space, is_low_on_space, stop
+);
+
 /// How a node learns the cluster's state.
 enum Mode {
     /// An origin takes part in Raft.

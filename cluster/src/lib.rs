@@ -20,6 +20,7 @@ pub mod state;
 pub mod store;
 #[cfg(test)]
 mod test_folder;
+mod thread_safe;
 mod transport;
 pub mod view;
 

@@ -43,6 +43,11 @@ pub struct Context {
     pub closing: CancellationToken,
 }
 
+headwater_cluster::prove_thread_safe!(
+    Context: startup, reloads, clock, access, cluster, streams, sessions, packager, bridges, client,
+    health, closing
+);
+
 impl Context {
     /// The configuration as last reloaded.
     pub fn config(&self) -> Arc<Tree> {
