@@ -141,10 +141,12 @@ impl Reader {
         let ended = list.hint.as_ref().is_some_and(|hint| *hint == format!("{}.0.m4s", msn + 1));
         let msn = msn + u64::from(ended);
         for query in [
+            // Segment `msn` may end at any moment. An index beyond its parts is then valid, and
+            // means the next segment's first part (RFC 8216bis, 6.2.5.2).
+            format!("?_HLS_msn={}&_HLS_part=1000000", msn + 1),
             "?_HLS_part=0".to_owned(),
             format!("?_HLS_msn={}", msn + 10),
             format!("?_HLS_msn={}&_HLS_part=0", msn + 10),
-            format!("?_HLS_msn={msn}&_HLS_part=1000000"),
             "?_HLS_msn=x".to_owned(),
         ] {
             let response = self.get(&format!("index.m3u8{query}")).await?;

@@ -335,6 +335,21 @@ fn requests_too_far_ahead_are_refused_at_once() {
 }
 
 #[test]
+fn a_part_far_ahead_is_refused_only_until_the_next_segment_begins() {
+    let mut rig = Rig::video(Cadence::Steady(3_000, 1));
+    for _ in 0..3 {
+        rig.group_of_seconds(2);
+    }
+    let far = Some(1_000_000);
+    for msn in [2, 3] {
+        assert_eq!(rig.now().reload(msn, far), Reload::TooFar { last: 1 });
+    }
+    rig.group_of_seconds(2);
+    assert_eq!(rig.now().reload(2, far), Reload::Now);
+    assert_eq!(rig.now().reload(3, far), Reload::TooFar { last: 2 });
+}
+
+#[test]
 fn ten_segments_are_listed_and_parts_for_the_last_three_target_durations() {
     let mut rig = Rig::video(Cadence::Steady(3_000, 1));
     for _ in 0..15 {
