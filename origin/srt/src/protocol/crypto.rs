@@ -1,14 +1,7 @@
 //! Payload encryption (draft-sharabayko-srt-01 §6): AES-CTR, or AES-GCM as in libsrt 1.5.4. Each
 //! direction has an even and an odd key, so that keys can rotate with packets in flight.
 
-use aes::{Aes128, Aes192, Aes256};
-use aws_lc_rs::aead;
-use ctr::cipher::common::BlockSizeUser;
-use ctr::cipher::consts::U16;
-use ctr::cipher::{
-    BlockCipherEncrypt, InnerIvInit, KeyInit, StreamCipher, StreamCipherCoreWrapper,
-};
-use ctr::flavors::Ctr128BE;
+use aws_lc_rs::{aead, cipher};
 
 use super::key_material::{KeyError, KeyMaterial, Secret};
 use super::packet::HEADER_BYTES;
@@ -26,9 +19,7 @@ const PACKETS_MAX: u64 = (1 << 31) - 1;
 const DERIVE_INTERVAL: i64 = 100_000;
 
 enum Cipher {
-    Aes128(Aes128),
-    Aes192(Aes192),
-    Aes256(Aes256),
+    Ctr(Box<cipher::EncryptingKey>),
     Gcm(aead::LessSafeKey),
 }
 
@@ -50,11 +41,13 @@ impl Key {
             let key = aead::UnboundKey::new(algorithm, bytes).ok()?;
             Cipher::Gcm(aead::LessSafeKey::new(key))
         } else {
-            match bytes.len() {
-                16 => Cipher::Aes128(Aes128::new_from_slice(bytes).ok()?),
-                24 => Cipher::Aes192(Aes192::new_from_slice(bytes).ok()?),
-                _ => Cipher::Aes256(Aes256::new_from_slice(bytes).ok()?),
-            }
+            let algorithm = match bytes.len() {
+                16 => &cipher::AES_128,
+                24 => &cipher::AES_192,
+                _ => &cipher::AES_256,
+            };
+            let key = cipher::UnboundCipherKey::new(algorithm, bytes).ok()?;
+            Cipher::Ctr(Box::new(cipher::EncryptingKey::ctr(key).ok()?))
         };
         Some(Self { cipher, salt })
     }
@@ -78,20 +71,15 @@ impl Key {
     }
 
     /// Encrypts or decrypts with AES-CTR.
-    fn apply(&self, number: u32, payload: &mut [u8]) {
-        let counter = self.counter(number);
-        match &self.cipher {
-            Cipher::Aes128(key) => apply_key_stream(key, counter, payload),
-            Cipher::Aes192(key) => apply_key_stream(key, counter, payload),
-            Cipher::Aes256(key) => apply_key_stream(key, counter, payload),
-            Cipher::Gcm(_) => {}
-        }
+    fn apply(&self, number: u32, payload: &mut [u8]) -> bool {
+        let Cipher::Ctr(key) = &self.cipher else { return false };
+        let counter = cipher::EncryptionContext::Iv128(self.counter(number).into());
+        key.less_safe_encrypt(payload, counter).is_ok()
     }
 
     fn seal(&self, number: u32, header: [u8; HEADER_BYTES], payload: &mut Vec<u8>) -> bool {
         let Cipher::Gcm(key) = &self.cipher else {
-            self.apply(number, payload);
-            return true;
+            return self.apply(number, payload);
         };
         let header = aead::Aad::from(header);
         key.seal_in_place_append_tag(self.nonce(number), header, payload).is_ok()
@@ -99,22 +87,13 @@ impl Key {
 
     fn open(&self, number: u32, header: [u8; HEADER_BYTES], payload: &mut Vec<u8>) -> bool {
         let Cipher::Gcm(key) = &self.cipher else {
-            self.apply(number, payload);
-            return true;
+            return self.apply(number, payload);
         };
         let header = aead::Aad::from(header);
         let is_authentic = key.open_in_place(self.nonce(number), header, payload).is_ok();
         payload.truncate(payload.len().saturating_sub(TAG_BYTES));
         is_authentic
     }
-}
-
-fn apply_key_stream<C>(key: &C, counter: [u8; 16], payload: &mut [u8])
-where
-    C: BlockCipherEncrypt + BlockSizeUser<BlockSize = U16>,
-{
-    let core = ctr::CtrCore::<&C, Ctr128BE>::inner_iv_init(key, &counter.into());
-    StreamCipherCoreWrapper::from_core(core).apply_keystream(payload);
 }
 
 /// The next sending key; usable once the peer confirms it.
@@ -332,6 +311,26 @@ mod tests {
             assert_eq!(other.open(slot, 6, HEADER, &mut again), !is_gcm);
             assert_ne!(again, b"seven packets");
         }
+    }
+
+    #[test]
+    fn counter_mode_agrees_with_another_implementation() {
+        use ctr::cipher::{KeyIvInit, StreamCipher};
+
+        fn compare<Other: KeyIvInit + StreamCipher>(bytes: &[u8]) {
+            let key = Key::new(bytes, [9; 16], false).unwrap();
+            for (number, length) in [(0, 1), (5, 188), (0x7fff_ffff, 1_316)] {
+                let (mut ours, mut theirs) = (vec![7; length], vec![7; length]);
+                assert!(key.seal(number, HEADER, &mut ours));
+                let mut other = Other::new_from_slices(bytes, &key.counter(number)).unwrap();
+                other.apply_keystream(&mut theirs);
+                assert_eq!(ours, theirs);
+            }
+        }
+        compare::<ctr::Ctr128BE<aes::Aes128>>(&[1; 16]);
+        compare::<ctr::Ctr128BE<aes::Aes192>>(&[2; 24]);
+        compare::<ctr::Ctr128BE<aes::Aes256>>(&[3; 32]);
+        assert!(Key::new(&[4; 20], [9; 16], false).is_none());
     }
 
     #[test]

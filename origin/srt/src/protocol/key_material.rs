@@ -1,9 +1,11 @@
 //! Key material messages: session keys, wrapped under a key that both sides derive from the
 //! passphrase (draft-sharabayko-srt-01 §3.2.2, §6.1; RFC 3394).
 
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use aes_kw::{KeyInit, KwAes128, KwAes192, KwAes256};
+use aws_lc_rs::pbkdf2;
 
 use super::reject;
 
@@ -12,7 +14,7 @@ const FIXED_BYTES: usize = 32;
 /// Overhead of AES key wrap.
 const WRAP_BYTES: usize = 8;
 /// PBKDF2 rounds that SRT prescribes.
-const DERIVATION_ROUNDS: u32 = 2_048;
+const DERIVATION_ROUNDS: NonZeroU32 = NonZeroU32::new(2_048).unwrap();
 /// Version, packet type and signature.
 const SIGNATURE: [u8; 3] = [0x12, 0x20, 0x29];
 const AES_CTR: [u8; 2] = [2, 0];
@@ -67,12 +69,8 @@ impl Secret {
         let (_, key) = self.derived.insert(known.unwrap_or_else(|| {
             let mut key = vec![0; length];
             let salt_half = &salt[8..];
-            pbkdf2::pbkdf2_hmac::<sha1::Sha1>(
-                &self.passphrase,
-                salt_half,
-                DERIVATION_ROUNDS,
-                &mut key,
-            );
+            let algorithm = pbkdf2::PBKDF2_HMAC_SHA1;
+            pbkdf2::derive(algorithm, DERIVATION_ROUNDS, salt_half, &self.passphrase, &mut key);
             (salt, key)
         }));
         key

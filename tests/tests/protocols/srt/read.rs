@@ -28,8 +28,9 @@ async fn ffmpeg_reads_what_ffmpeg_publishes_plain_and_encrypted() {
         let path = scratch(&format!("read-{video:?}-{secret}.ts"));
         let url = Listener::url(listener.address, "read:cam", &options);
         let arguments =
-            ["-nostdin", "-y", "-v", "error", "-i", &url, "-t", "4", "-c", "copy", &path];
-        succeeds(spawn("ffmpeg", &arguments)).await;
+            ["-nostdin", "-y", "-v", "warning", "-i", &url, "-t", "4", "-c", "copy", &path];
+        // libsrt says here which packets it has dropped.
+        eprintln!("{path}: {}", succeeds(spawn("ffmpeg", &arguments)).await.err);
         let (video_frames, audio_frames) = decode(&path).await;
         assert!((100..=130).contains(&video_frames), "{video:?}: {video_frames} frames in 4 s");
         assert!(
