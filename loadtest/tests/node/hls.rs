@@ -29,6 +29,14 @@ async fn until(what: &str, mut done: impl FnMut() -> bool) {
     tokio::time::timeout(ANSWER_TIMEOUT, wait).await.unwrap_or_else(|_| panic!("never: {what}"));
 }
 
+async fn ten_parts(counters: &Counters) {
+    let from = get(&counters.playlist_requests);
+    until("playlists of video and audio for ten parts", || {
+        get(&counters.playlist_requests) >= from + VIEWERS * 2 * 10
+    })
+    .await;
+}
+
 struct Show {
     node: Node,
     publishers: Publishers,
@@ -98,12 +106,10 @@ impl Show {
         crowd.join(VIEWERS as usize);
         let counters = Arc::clone(crowd.counters());
         until("all play", || get(&counters.active) == VIEWERS).await;
+        // Viewers start behind the live edge, and only parts fetched there are measured.
+        ten_parts(&counters).await;
         crowd.begin();
-        let from = get(&counters.playlist_requests);
-        until("playlists of video and audio for ten parts", || {
-            get(&counters.playlist_requests) >= from + VIEWERS * 2 * 10
-        })
-        .await;
+        ten_parts(&counters).await;
         tokio::task::spawn_blocking(move || {
             crowd.stop();
             assert_eq!(get(&counters.failed), 0, "{:?}", counters.problems());
