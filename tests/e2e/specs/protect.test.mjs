@@ -14,7 +14,7 @@ import { until } from '../lib/wait.mjs';
 
 const [KEY_ID, KEY] = ['00112233445566778899aabbccddeeff', '0f0e0d0c0b0a09080706050403020100'];
 const SMALL = { size: '320x180', gop: 30, more: ['-b:v', '300k'] };
-/** Four players at once decode more slowly than real time on a busy machine. */
+/** Players decode more slowly than real time on a busy machine. */
 const PERIODS_TIMEOUT_MS = 90_000;
 const fixture = { keyAnswer: null };
 const folder = scratchFolder();
@@ -117,17 +117,19 @@ for (const scheme of ['cbcs', 'cenc']) {
         },
         PERIODS_TIMEOUT_MS,
       );
-      // Leaves the CPU to the library, whose frames are counted next.
       await page.close();
     };
-    const page = await openSite(fixture, scheme, { src: `${url}/${stream}` });
-    t.after(() => page.context().close());
+    // Two at a time: with four players on two cores, Shaka falls out of the playlist.
     await Promise.all([
       watch('hls.js', `${url}/hls/${stream}/index.m3u8`),
       watch('shaka', `${url}/dash/${stream}/manifest.mpd`),
+    ]);
+    const page = await openSite(fixture, scheme, { src: `${url}/${stream}` });
+    t.after(() => page.context().close());
+    const [{ stats }] = await Promise.all([
+      waitForFrames(page, 'whep', { frames: 330, timeoutMs: PERIODS_TIMEOUT_MS }),
       watch('shaka', `${url}/hls/${stream}/index.m3u8`),
     ]);
-    const { stats } = await waitForFrames(page, 'whep', { frames: 330, timeoutMs: PERIODS_TIMEOUT_MS });
     assert.deepEqual([stats.protocol, stats.reconnects], ['http', 0]);
     assert.ok((await page.evaluate(() => window.playerOf().video.webkitAudioDecodedByteCount)) > 0);
   });
