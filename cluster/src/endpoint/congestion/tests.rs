@@ -119,7 +119,9 @@ impl Sender {
             (self.window)(Event::Ack { now, sent: packet.sent, in_flight });
             let lost = |one: &Packet| one.acked_at.is_none() && one.number + 3 <= packet.number;
             let before = self.outstanding.len();
-            self.outstanding.retain(|one| !lost(one));
+            while self.outstanding.front().is_some_and(lost) {
+                self.outstanding.pop_front();
+            }
             let bytes = (before - self.outstanding.len()) as u64 * MTU;
             if bytes > 0 {
                 (self.window)(Event::Lost { bytes, all: false });

@@ -376,8 +376,9 @@ fn feed(listener: &mut Listener, now: Instant, datagram: &[u8]) {
 fn garbage_makes_no_connection() {
     let (now, mut random) = (start(), Random::new([4; 32]));
     let mut listener = Listener::new(options(None), now, [1; 32]);
+    let noise = random.bytes::<21_600>();
     for round in 0..20_000_usize {
-        let mut datagram = random.bytes::<1_600>()[..round % 1_600].to_vec();
+        let mut datagram = noise[round..][..round % 1_600].to_vec();
         // Half of them look like control packets, of every type.
         if round % 2 == 0
             && let [first, second, ..] = &mut datagram[..]
