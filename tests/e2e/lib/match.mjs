@@ -129,13 +129,16 @@ export async function segmentWith(node, stream, texts, { track = 'video', isNew 
   return until(`${folder} at ${node.name} has ${texts}`, probe, 40_000);
 }
 
-/** Runs in a page: defines `drawn(video)`, the time that is drawn into the frame on screen. */
+/** Runs in a page: defines `drawn(video)`, the time that is drawn into the frame on screen, or NaN without one. */
 export function defineDrawn() {
   const context = new OffscreenCanvas(36, 1).getContext('2d', { willReadFrequently: true });
   context.imageSmoothingEnabled = false;
   window.drawn = (video) => {
+    context.clearRect(0, 0, 36, 1);
     context.drawImage(video, 0, 4, video.videoWidth, 1, 0, 0, 36, 1);
-    const bits = context.getImageData(2, 0, 24, 1).data.filter((_, at) => at % 4 === 0);
+    const { data } = context.getImageData(2, 0, 24, 1);
+    if (data[3] === 0) return NaN;
+    const bits = data.filter((_, at) => at % 4 === 0);
     return 40 * Math.round(bits.reduce((value, level) => 2 * value + Number(level > 127), 0) / 40);
   };
 }

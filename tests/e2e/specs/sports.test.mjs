@@ -76,7 +76,7 @@ const soon = ({ zero }, step = FRAME_MS) => Math.ceil((Date.now() + 1000 - zero)
 
 /** A wrong time shifts all errors. A busy machine skips frames, so only a strict run holds each to the bound. */
 function assertWithin(name, errors, boundMs) {
-  const sizes = errors.map(Math.abs);
+  const sizes = errors.map((error) => (Number.isNaN(error) ? Infinity : Math.abs(error)));
   report(`sports-${name}`, {
     count: errors.length,
     least: Math.min(...errors),
@@ -327,7 +327,10 @@ async function startReplay(options) {
   const [{ player, drawn }, began] = [window, performance.now()];
   if (!(await player.replay(options))) throw new Error(window.log.at(-1).reason);
   const { video } = window.log.findLast(({ type }) => type === 'replay').replay;
-  const first = drawn(video);
+  // A video may play for a few milliseconds before it has a frame to draw.
+  let first;
+  while (Number.isNaN((first = drawn(video))) && video.isConnected) await new Promise((resolve) => setTimeout(resolve));
+  if (Number.isNaN(first)) throw new Error('the replay has ended without a frame');
   await new Promise((resolve) => video.requestVideoFrameCallback(resolve));
   return { takenMs: Math.round(performance.now() - began), first };
 }
