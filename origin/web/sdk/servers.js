@@ -14,6 +14,8 @@
 
 /** Probe timeout. It doubles while no node answers, since the viewer's link may be slow. */
 export const PROBE_MS = 500;
+/** Enough for a new TLS connection over a long link. The video plays on meanwhile. */
+const READINESS_MS = 2000;
 const SERVERS_MAX = 32;
 
 /**
@@ -137,7 +139,7 @@ async function probe(server, timeoutMs) {
  */
 export async function readiness(server) {
   try {
-    const signal = AbortSignal.timeout(PROBE_MS);
+    const signal = AbortSignal.timeout(READINESS_MS);
     const response = await fetch(`${server.url}/readyz`, { cache: 'no-store', credentials: 'omit', signal });
     return (await response.json()).status;
   } catch {

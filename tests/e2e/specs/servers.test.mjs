@@ -1,10 +1,13 @@
 // The player's handling of addresses, server lists and retry back-off, without a browser.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { isRelated } from '../../../origin/web/js/address.js';
-import { baseOf } from '../../../origin/web/sdk/servers.js';
+import { Route } from '../../../origin/web/sdk/route.js';
+import { Servers, baseOf } from '../../../origin/web/sdk/servers.js';
 import { parseDuration, parseSource } from '../../../origin/web/sdk/source.js';
 import { backOff } from '../../../origin/web/sdk/waiting.js';
+import { serve } from '../lib/services.mjs';
 
 test("a player's address names its node and its stream", () => {
   const page = 'https://shop.example/sale';
@@ -75,4 +78,14 @@ test('the back-off grows, is jittered, and is capped', () => {
     [250, 500, 1000, 5000],
   );
   assert.equal(backOff(3, 0), backOff(3, 1) / 2);
+});
+
+test("a distant viewer finds a draining node's successor", async (t) => {
+  // TCP, TLS and the request, with round trips of 200 ms.
+  const distant = (status) => serve(() => sleep(600, { body: JSON.stringify({ status }) }));
+  const nodes = await Promise.all(['draining', 'ok'].map(distant));
+  t.after(() => nodes.forEach((node) => node.stop()));
+  const urls = nodes.map(({ url }) => url);
+  const successor = await new Route(new Servers(urls[0], urls)).successor(new Set());
+  assert.equal(successor?.url, urls[1]);
 });
