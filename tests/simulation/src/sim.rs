@@ -45,6 +45,8 @@ struct Options {
     guessed_numbers: bool,
     /// Inject only faults that cause elections: isolate one node and crash others.
     elections: bool,
+    /// Inject only restarts that are too brief for an election, while disks are slow.
+    restarts: bool,
     /// Also mark owners down frequently, and end their streams.
     deaths: bool,
     /// Also run an auction.
@@ -217,7 +219,7 @@ fn a_vote_that_is_not_synced_is_caught() {
 
 #[test]
 fn a_leader_that_resumes_its_term_after_a_crash_is_caught() {
-    must_be_caught(49, Options { leader_restore: true, ..Options::default() });
+    must_be_caught(3, Options { leader_restore: true, restarts: true, ..Options::default() });
 }
 
 #[test]

@@ -299,7 +299,9 @@ impl Chaos {
             self.world.net.heal();
             self.heal_at = None;
         }
-        if self.options.elections {
+        if self.options.restarts {
+            self.restart_faults(ids);
+        } else if self.options.elections {
             self.election_faults(ids);
         } else {
             self.all_faults(ids);
@@ -308,6 +310,20 @@ impl Chaos {
             self.deaths(ids);
         }
         Ok(())
+    }
+
+    /// Crashes nodes amid writes, so that a leader loses entries that it has already sent.
+    fn restart_faults(&mut self, ids: &[NodeId]) {
+        for node in self.world.nodes.lock().values() {
+            node.disk.set_delay_max(Duration::from_millis(60));
+        }
+        if self.rng.permille(200) {
+            self.flip_state(ids);
+        }
+        if self.rng.permille(60) {
+            let id = self.any(ids);
+            self.crash(id, (2, 30));
+        }
     }
 
     /// Isolates one node after another, and briefly crashes others so that they lose unsynced
