@@ -104,6 +104,9 @@ fn check(target: &Target, outcome: &Outcome, reconnects: usize) -> Vec<String> {
     if outcome.segments < 2 || outcome.deltas == 0 || outcome.refetched == 0 {
         violations.push("too few comparisons for a verdict".into());
     }
+    if rendition == "video" && outcome.reports == 0 {
+        violations.push("no report on the audio was checked".into());
+    }
     violations.iter().map(|what| format!("{name}/{rendition}: {what}")).collect()
 }
 

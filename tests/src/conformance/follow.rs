@@ -57,8 +57,6 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const IMMEDIATE: Duration = Duration::from_secs(2);
 /// Complete segments to wait for at the end.
 const COMPLETE_SEGMENTS: usize = 2;
-/// Parts by which a rendition report may lag: it is as old as the playlist that contains it.
-const REPORT_PARTS_BEHIND: u64 = 5;
 
 /// Follows `target` on the server of `client`.
 ///
@@ -81,6 +79,7 @@ pub async fn follow(
         read: HashSet::new(),
         inits: HashMap::new(),
         reloads: Vec::new(),
+        positions: None,
     };
     let mut list = reader.begin().await?;
     reader.check_rejections(&list).await?;
@@ -109,6 +108,13 @@ struct Reader {
     inits: HashMap<String, Init>,
     /// Blocking reloads: media sequence number, part, request time, response time.
     reloads: Vec<(u64, u64, Instant, Instant)>,
+    positions: Option<Positions>,
+}
+
+/// The last parts of the other renditions, by URI, and of this one just afterwards.
+struct Positions {
+    others: HashMap<String, (u64, Option<u64>)>,
+    own: Option<(u64, Option<u64>)>,
 }
 
 impl Reader {
@@ -375,30 +381,42 @@ impl Reader {
         });
     }
 
+    /// Checks that reports are not ahead of their renditions, and notes where those are.
     async fn reports(&mut self, list: &Playlist) -> Result<(), String> {
-        if list.ended || !self.reloads.len().is_multiple_of(7) {
+        if list.ended {
             return Ok(());
         }
+        self.check_reports_are_current(list);
+        if !self.reloads.len().is_multiple_of(7) {
+            return Ok(());
+        }
+        let mut others = HashMap::new();
         for report in &list.details.reports {
             let other = self.playlist_of(&report.uri).await?;
             check_renditions(list, &other, &mut self.violations);
-            // The rendition has advanced since the report, by at most ten parts per second.
-            let since = self.reloads.last().map_or(Duration::ZERO, |response| response.3.elapsed());
-            let behind = REPORT_PARTS_BEHIND + u64::try_from(since.as_millis()).unwrap_or(0) / 100;
-            let Some((msn, part)) = other.last_part() else { continue };
+            let Some(actual) = other.last_part() else { continue };
             let reported = (report.last_msn, report.last_part);
-            self.violations.unless((msn, part) >= reported, || {
-                format!("{} is reported at {reported:?} but is at {:?}", report.uri, (msn, part))
+            self.violations.unless(actual >= reported, || {
+                format!("{} is reported at {reported:?} but is at {actual:?}", report.uri)
             });
-            let near = msn == report.last_msn
-                && part.unwrap_or(0) <= report.last_part.unwrap_or(0) + behind;
-            let next = msn == report.last_msn + 1 && part.unwrap_or(0) <= behind;
-            self.violations.unless(near || next, || {
-                format!("{} is reported at {reported:?}, far from {:?}", report.uri, (msn, part))
+            others.insert(report.uri.clone(), actual);
+        }
+        self.positions = Some(Positions { others, own: self.playlist("").await?.last_part() });
+        Ok(())
+    }
+
+    /// Checks the first playlist that was made after the positions were noted. Order decides that,
+    /// not time: a publisher that has stalled sends many parts at once.
+    fn check_reports_are_current(&mut self, list: &Playlist) {
+        let Some(noted) = self.positions.take_if(|it| it.own < list.last_part()) else { return };
+        for report in &list.details.reports {
+            let Some(&earlier) = noted.others.get(&report.uri) else { continue };
+            let reported = (report.last_msn, report.last_part);
+            self.violations.unless(reported >= earlier, || {
+                format!("{} is reported at {reported:?} but had reached {earlier:?}", report.uri)
             });
             self.outcome.reports += 1;
         }
-        Ok(())
     }
 
     /// Another rendition's playlist, at a URI relative to this one's.
