@@ -102,7 +102,7 @@ impl Fleet {
     /// Timeout.
     pub async fn wait_healthy(&self) -> anyhow::Result<()> {
         until("all nodes are up and all origins vote", || async {
-            let status = self.members[0].status().await;
+            let status = self.members[0].poll_status().await;
             let nodes = status["nodes"].as_array().cloned().unwrap_or_default();
             let is_healthy = |node: &Value| {
                 node["state"] == "up" && (node["role"] == "relay" || node["voter"] == true)

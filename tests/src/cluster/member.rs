@@ -375,14 +375,19 @@ impl Member {
         }
     }
 
-    /// The response of `/api/v1/cluster`; null if there is none within a second.
-    pub async fn status(&self) -> Value {
-        let client = self.client();
-        let request = tokio::time::timeout(Duration::from_secs(1), client.get("/api/v1/cluster"));
-        let response = request.await.ok().and_then(Result::ok);
-        response
-            .and_then(|response| serde_json::from_slice(&response.body).ok())
-            .unwrap_or_default()
+    /// The response of `/api/v1/cluster`, which waits for a majority of the origins.
+    ///
+    /// # Errors
+    /// The node does not answer with JSON.
+    pub async fn status(&self) -> anyhow::Result<Value> {
+        let response = self.client().get("/api/v1/cluster").await.map_err(anyhow::Error::msg)?;
+        Ok(serde_json::from_slice(&response.body)?)
+    }
+
+    /// For loops that ask a node which may be dead or paused: its status, or null after a second.
+    pub async fn poll_status(&self) -> Value {
+        let status = tokio::time::timeout(Duration::from_secs(1), self.status()).await;
+        status.ok().and_then(Result::ok).unwrap_or_default()
     }
 
     /// Whether the stream's publisher is connected to this node.
@@ -496,7 +501,7 @@ impl Trio {
     pub async fn wait_healthy(&mut self) -> anyhow::Result<()> {
         for member in &self.members {
             until("all nodes vote and are up", || async {
-                let status = member.status().await;
+                let status = member.poll_status().await;
                 let mut nodes = status["nodes"].as_array().cloned().unwrap_or_default();
                 nodes.retain(|node| node["role"] != "relay");
                 let is_healthy = |node: &Value| {
@@ -518,7 +523,7 @@ impl Trio {
         let end = Instant::now() + TIMEOUT;
         while leader.is_none() && Instant::now() < end {
             for member in &self.members {
-                let status = member.status().await;
+                let status = member.poll_status().await;
                 if let Some(nodes) = status["nodes"].as_array() {
                     let leads = nodes.iter().find(|node| node["leader"] == true);
                     leader = leads.and_then(|node| self.index_of(node["address"].as_str()?));

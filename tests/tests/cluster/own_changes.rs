@@ -13,7 +13,7 @@ async fn change(node: &Member, method: &str, path: &str, body: Value) {
 
 /// The relay's state, as `node` sees it.
 async fn relay_state(node: &Member) -> Option<Value> {
-    let status = node.status().await;
+    let status = node.status().await.expect("a status");
     let nodes = status["nodes"].as_array().expect("the nodes");
     nodes.iter().find(|other| other["name"] == "node-4").map(|relay| relay["state"].clone())
 }
@@ -34,7 +34,7 @@ async fn a_confirmed_change_is_in_the_nodes_next_answer() {
 
     for (round, node) in (3..21).zip(trio.members.iter().cycle()) {
         change(node, "PUT", "cluster/tree", json!({ "max_children": round })).await;
-        assert_eq!(node.status().await["max_children"], round);
+        assert_eq!(node.status().await.expect("a status")["max_children"], round);
 
         change(node, "PUT", "cluster/nodes/node-4/drain", Value::Null).await;
         assert_eq!(relay_state(node).await, Some("draining".into()));

@@ -19,9 +19,12 @@ fn node<'a>(status: &'a Value, name: &str) -> &'a Value {
 
 /// The index of the origin that feeds the relay.
 async fn fed_by(relay: &Member) -> usize {
-    let feeder = || async { relay.status().await["fed_by"].as_u64() };
-    until("an origin feeds it", || async { feeder().await.is_some() }).await.expect("no timeout");
-    let index = feeder().await.and_then(|number| number.checked_sub(1)).expect("an origin");
+    until("an origin feeds it", || async { relay.poll_status().await["fed_by"].is_u64() })
+        .await
+        .expect("no timeout");
+    let status = relay.status().await.expect("a status");
+    let index =
+        status["fed_by"].as_u64().and_then(|number| number.checked_sub(1)).expect("an origin");
     usize::try_from(index).expect("an index")
 }
 
@@ -36,7 +39,7 @@ async fn a_relay_follows_any_live_origin_and_rejects_publishers() {
     let seen = relay.command("cluster status").await.expect("a status");
     println!("{}", seen.out);
     until("the origins know the relay", || async {
-        let status = trio.members[1].status().await;
+        let status = trio.members[1].poll_status().await;
         let own = node(&status, "node-4");
         let (role, state) = ((&own["role"], &own["region"]), (&own["state"], &own["voter"]));
         role == (&"relay".into(), &"eu".into()) && state == (&"up".into(), &false.into())
@@ -90,7 +93,7 @@ async fn a_relay_follows_any_live_origin_and_rejects_publishers() {
         member.kill().await.expect("the node was running");
     }
     until("the relay reports that it has no feed", || async {
-        let status = relay.status().await;
+        let status = relay.poll_status().await;
         status["fed_by"].is_null() && status["nodes"].as_array().is_some_and(|all| all.len() == 4)
     })
     .await
@@ -103,7 +106,7 @@ async fn a_relay_follows_any_live_origin_and_rejects_publishers() {
 }
 
 async fn has_state(at: &Member, state: &str) -> bool {
-    node(&at.status().await, "node-4")["state"] == state
+    node(&at.poll_status().await, "node-4")["state"] == state
 }
 
 async fn refuses(relay: &Member, clip: &Clip) {

@@ -83,13 +83,14 @@ fn data_of_the_first_release_opens_and_sequence_numbers_continue() {
         let mut members = unpack(&scratch.0, &["cluster-data-1"], SOON_AFTER);
         start(&mut members).await;
         until("all former nodes are known", || async {
-            let nodes = members[0].status().await["nodes"].as_array().cloned().unwrap_or_default();
+            let nodes =
+                members[0].poll_status().await["nodes"].as_array().cloned().unwrap_or_default();
             let voters = nodes.iter().filter(|node| node["voter"] == true).count();
             nodes.len() == 4 && voters == 3 && nodes.iter().all(|node| node["state"] == "up")
         })
         .await
         .expect("three origins and a relay");
-        assert_eq!(members[3].status().await["gateways"], 1);
+        assert_eq!(members[3].status().await.expect("a status")["gateways"], 1);
         assert!(claim(&members[1], ROOM).await.1 > 61_458_311);
     });
 }
@@ -166,7 +167,7 @@ async fn certificate_of(node: &Member) -> String {
 }
 
 async fn check_cluster(node: &Member) {
-    let status = node.status().await;
+    let status = node.status().await.expect("a status");
     let ids: Vec<_> =
         status["nodes"].as_array().expect("nodes").iter().map(|it| &it["id"]).collect();
     assert_eq!(
@@ -187,7 +188,7 @@ async fn check_cluster(node: &Member) {
     let sponsor = std::net::SocketAddr::new(node.http.ip(), 4443);
     joiner.launch(Some((sponsor, &node.token().await.expect("a token")))).expect("it starts");
     joiner.ready().await.expect("it joins");
-    assert_eq!(joiner.status().await["this"], 7);
+    assert_eq!(joiner.status().await.expect("a status")["this"], 7);
 }
 
 async fn check_room(node: &Member) {

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use headwater_tests::cluster::member::{TIMEOUT, until};
+use headwater_tests::cluster::member::TIMEOUT;
 use headwater_tests::cluster::{Clip, Member, Publisher, Recorder, Trio, claims};
 use headwater_tests::skip;
 use headwater_tests::timing::{percentile, with_slack};
@@ -178,9 +178,5 @@ impl Live {
 }
 
 async fn term(trio: &Trio) -> u64 {
-    let term = || async { trio.members[1].status().await["term"].as_u64() };
-    until("the node reports its term", || async { term().await.is_some() })
-        .await
-        .expect("no timeout");
-    term().await.expect("a term")
+    trio.members[1].status().await.expect("a status")["term"].as_u64().expect("a term")
 }

@@ -24,7 +24,7 @@ fn parent_of(relay: &Member) -> Option<usize> {
 async fn downstream_of_a_killed_gateway_the_stream_continues_with_identical_bytes() {
     let mut trio = Trio::start("tree", &[("RELAY__GATEWAYS", "1")]).await.expect("three origins");
     until("the cluster has agreed on one gateway", || async {
-        trio.members[0].status().await["gateways"] == 1
+        trio.members[0].poll_status().await["gateways"] == 1
     })
     .await
     .expect("no timeout");
@@ -71,7 +71,7 @@ async fn downstream_of_a_killed_gateway_the_stream_continues_with_identical_byte
     let output = trio.members[1].command("cluster set --gateways 3").await.expect("a response");
     assert!(output.status.success(), "{}", output.err);
     until("the relay's warning is gone", || async {
-        let status = trio.members[gateway].status().await;
+        let status = trio.members[gateway].poll_status().await;
         status["gateways"] == 3 && status["warning"].is_null()
     })
     .await

@@ -35,7 +35,7 @@ async fn the_last_origin_with_a_log_is_kept_unless_forced_and_the_status_names_t
     }
     trio.members[2].kill().await.expect("it was running");
     let node = &trio.members[0];
-    until("it is down", || async { node.status().await["nodes"][2]["state"] == "down" })
+    until("it is down", || async { node.poll_status().await["nodes"][2]["state"] == "down" })
         .await
         .expect("no timeout");
     for node in &trio.members[..2] {
@@ -84,7 +84,7 @@ async fn the_last_origin_with_a_log_is_kept_unless_forced_and_the_status_names_t
         forced.err
     );
     operate(node, "DELETE", "sale/a", &Value::Null).await;
-    until("no fault is left", || async { node.status().await["room_faults"] == json!([]) })
+    until("no fault is left", || async { node.poll_status().await["room_faults"] == json!([]) })
         .await
         .expect("no timeout");
 }
