@@ -1,7 +1,7 @@
 // A draining node waits for its WHEP viewers: the player connects to another node before it leaves, so the video does
 // not freeze. By HTTP the buffer covers the move. `tests/run long goals` enforces the documented freeze time.
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { after, afterEach, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { launch, open, read, waitForFrames } from '../lib/browser.mjs';
 import { publishWhip } from '../lib/encoders.mjs';
@@ -19,13 +19,11 @@ const running = [];
 before(async () => {
   browser = await launch();
 });
-async function stopAll() {
+afterEach(async () => {
+  for (const context of browser.contexts()) await context.close();
   for (const one of running.splice(0)) await one.kill();
-}
-after(async () => {
-  await browser?.close();
-  await stopAll();
 });
+after(() => browser?.close());
 
 /** Runs in the page: records the longest interval between two frames. */
 function watch() {
@@ -49,7 +47,7 @@ function watch() {
 async function drain(name, owner, { paused = false } = {}) {
   const nodes = await startCluster(name, 2);
   running.push(...nodes);
-  const encoder = publishWhip(`${name}-encoder`, nodes[owner], STREAM);
+  const encoder = publishWhip(`${name}-encoder`, nodes[owner], STREAM, STRICT ? {} : { size: '320x180' });
   running.push(encoder);
   await nodes[owner].live(STREAM);
   const [first, second] = nodes;
@@ -89,8 +87,6 @@ test('a WHEP viewer sees no interruption when its node drains', async () => {
   await until('the node has exited', () => !first.program.alive);
   for (const which of ['whep', 'hls']) await waitForFrames(page, which, { frames: 45 });
   await assertNoInterruption({ page, first }, 'drain');
-  await page.close();
-  await stopAll();
 });
 
 test('a draining node keeps its publishers until its viewers have left', async () => {
