@@ -122,7 +122,7 @@ setup_unit() {
 }
 
 setup_e2e() {
-  need_apt chromium=chromium nft=nftables ip=iproute2 openssl=openssl && need_encoders && need_players &&
+  need_apt chromium-headless-shell nft=nftables ip=iproute2 openssl=openssl && need_encoders && need_players &&
     need_otlp && need_python_peers && need_npm tests/e2e && need_npm tests/lint && install_react_example
 }
 

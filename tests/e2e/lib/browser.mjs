@@ -4,13 +4,11 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { chromium } from 'playwright-core';
+import { STRICT } from './options.mjs';
 import { OUT, until } from './wait.mjs';
 
-/**
- * Disabled features. Each new window would otherwise load the address bar's popup, which takes over a second of CPU
- * time from the page under test (Chromium 156).
- */
-const DISABLED_FEATURES = ['WebRtcHideLocalIpsWithMdns', 'WebUIOmniboxPopup', 'WebUIOmniboxAimPopup'];
+/** Chromium without its own windows and toolbars, which would more than double the CPU time for opening a page. */
+const CHROMIUM = '/usr/bin/chromium-headless-shell';
 
 /** Audio level (0 to 1) that counts as audible. The test tone is at 0.05. */
 const AUDIBLE = 0.01;
@@ -26,7 +24,7 @@ const FLAGS = [
   '--autoplay-policy=no-user-gesture-required',
   '--use-fake-ui-for-media-stream',
   '--use-fake-device-for-media-stream',
-  `--disable-features=${DISABLED_FEATURES}`,
+  '--disable-features=WebRtcHideLocalIpsWithMdns',
   '--allow-loopback-in-peer-connection',
   '--disable-background-timer-throttling',
   '--disable-renderer-backgrounding',
@@ -36,12 +34,17 @@ const FLAGS = [
 /**
  * With `nice`, the browser runs at a lower priority than the node and the publishers. It trusts the key whose SHA-256
  * hash is `spki` (Base64), and uses HTTP/3 for the host and port `quic`.
+ *
+ * Without a GPU, painting a video costs twice as much as decoding it, so pages are painted at half scale. That thickens
+ * their borders: tests of layout ask for `fullScale`.
  */
-export async function launch({ nice = false, quic = null, spki = null, flags = [] } = {}) {
-  const executablePath = nice ? path.join(import.meta.dirname, 'chromium-nice') : '/usr/bin/chromium';
+export async function launch({ nice = false, quic = null, spki = null, fullScale = STRICT, flags = [] } = {}) {
+  const executablePath = nice ? path.join(import.meta.dirname, 'chromium-nice') : CHROMIUM;
   const quicFlags = quic ? ['--enable-quic', `--origin-to-force-quic-on=${quic}`] : ['--disable-quic'];
   const trustFlags = spki ? [`--ignore-certificate-errors-spki-list=${spki}`] : [];
-  return chromium.launch({ executablePath, headless: true, args: [...FLAGS, ...quicFlags, ...trustFlags, ...flags] });
+  const scaleFlags = fullScale ? [] : ['--force-device-scale-factor=0.5'];
+  const args = [...FLAGS, ...quicFlags, ...trustFlags, ...scaleFlags, ...flags];
+  return chromium.launch({ executablePath, headless: true, args });
 }
 
 /** Runs in the page: `playerOf('whep')` is the player page's first player, and `playerOf('hls')` its last. */
@@ -54,7 +57,9 @@ function definePlayerOf() {
 
 /** Opens a page in a new context; its console goes to `tests/out/{name}.console.log`. */
 export async function open(browser, name, url, { before, ...options } = {}) {
-  const context = await browser.newContext({ viewport: { width: 1280, height: 800 }, ...options });
+  // Without these permissions, WebRTC gathers no candidate on loopback.
+  const permissions = ['camera', 'microphone'];
+  const context = await browser.newContext({ viewport: { width: 1280, height: 800 }, permissions, ...options });
   const page = await context.newPage();
   const log = path.join(OUT, `${name.replaceAll('/', '-')}.console.log`);
   fs.writeFileSync(log, '');

@@ -5,7 +5,7 @@ import { launch, open, waitForAudio, waitForFrames, waitUntilLive } from './brow
 import { startNode } from './node.mjs';
 
 /** Starts both before a file's tests and stops them afterwards, along with the programs passed to `keep`. */
-export function useFixture(name, options) {
+export function useFixture(name, { fullScale, ...options } = {}) {
   const kept = [];
   const fixture = {
     name,
@@ -16,7 +16,7 @@ export function useFixture(name, options) {
     open: (suffix, route, more) => open(fixture.browser, `${name}-${suffix}`, fixture.node.url + route, more),
   };
   before(async () => {
-    fixture.browser = await launch();
+    fixture.browser = await launch({ fullScale });
     fixture.node = await startNode(name, options);
   });
   after(async () => {

@@ -7,6 +7,7 @@ import { segmentWith } from '../lib/match.mjs';
 import { checkScreen } from '../lib/screens.mjs';
 
 const fixture = useFixture('match', {
+  fullScale: true,
   command: 'demo',
   env: { HEADWATER_DEMO__SPORTS: 'true', HEADWATER_DEMO__WIDTH: '64', HEADWATER_DEMO__HEIGHT: '64' },
 });

@@ -32,7 +32,7 @@ before(async () => {
   settings = `[telemetry]\notlp = "http://127.0.0.1:${otlp}"\nheaders = ["api-key: 7"]\ninterval = "2s"
 [[webhooks]]\nurl = "http://127.0.0.1:${hookPort}"\nevents = ["publisher.unhealthy"]\n[cluster]\nrelay_secret = "a-secret-for-relays"\n`;
   fs.writeFileSync(CONFIG, settings);
-  [browser, players] = [await launch(), await servePlayers()];
+  [browser, players] = [await launch({ fullScale: true }), await servePlayers()];
   origin = await startNode('operations-origin', {
     args: ['-c', CONFIG, '--name', 'origin', '--region', 'eu'],
     everywhere: ['http'],

@@ -46,7 +46,7 @@ publisher.addEventListener('state', ({ detail }) => detail.state === 'playing');
 export const stop = (served: Served) => served.stop();
 `;
 
-const fixture = useFixture('package');
+const fixture = useFixture('package', { fullScale: true });
 
 function run(program, ...args) {
   try {

@@ -70,7 +70,7 @@ let browser;
 let pages;
 
 before(async () => {
-  browser = await launch();
+  browser = await launch({ fullScale: true });
   pages = await servePages({
     '/api/v1/streams': { streams: STREAMS },
     '/api/v1/cluster/tree/demo': TREE,

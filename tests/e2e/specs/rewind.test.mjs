@@ -17,6 +17,7 @@ const BACK_S = secondsOr(30);
 const token = sign({ play: ['**'] });
 
 const fixture = useFixture('rewind', {
+  fullScale: true,
   env: { ...KEYS, HEADWATER_RECORD: `[{streams="**",to="${scratchFolder()}"}]` },
 });
 

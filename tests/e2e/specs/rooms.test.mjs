@@ -9,7 +9,7 @@ import { SIZES, checkScreen } from '../lib/screens.mjs';
 import { percentile, report, until } from '../lib/wait.mjs';
 
 const APART_MAX_MS = 100;
-const fixture = useFixture('rooms', { command: 'demo' });
+const fixture = useFixture('rooms', { fullScale: true, command: 'demo' });
 
 async function send(url, body, method = 'POST') {
   const response = await fetch(url, {

@@ -134,7 +134,7 @@ function step(name, body) {
 before(async () => {
   fs.writeFileSync(KEY_FILE, SECRET);
   const env = { HEADWATER_AUTH__KEYS: `[{secret="${SECRET}"}]` };
-  [browser, origins] = await Promise.all([launch(), startCluster('sale', 3, { env })]);
+  [browser, origins] = await Promise.all([launch({ fullScale: true }), startCluster('sale', 3, { env })]);
   relay = await startNode('sale-relay', { join: origins[0], relay: true });
   const leader = await findLeader();
   const [second, third] = origins.filter((origin) => origin !== leader);

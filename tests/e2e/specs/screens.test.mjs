@@ -8,7 +8,11 @@ import { SIZES, checkScreen } from '../lib/screens.mjs';
 import { until } from '../lib/wait.mjs';
 
 const [allowed, other] = [await servePlayers(), await servePlayers()];
-const fixture = useFixture('screens', { command: 'demo', env: { HEADWATER_PLAY__FRAME_ANCESTORS: allowed.url } });
+const fixture = useFixture('screens', {
+  fullScale: true,
+  command: 'demo',
+  env: { HEADWATER_PLAY__FRAME_ANCESTORS: allowed.url },
+});
 after(() => [allowed, other].forEach((site) => site.stop()));
 
 const PAGES = [

@@ -27,7 +27,7 @@ let browser;
 let node;
 before(async () => {
   // The second of these cameras is a depth sensor, whose frames WebRTC does not send.
-  browser = await launch({ flags: ['--use-fake-device-for-media-stream=device-count=3'] });
+  browser = await launch({ fullScale: true, flags: ['--use-fake-device-for-media-stream=device-count=3'] });
   node = await startNode('studio');
 });
 after(async () => {

@@ -24,6 +24,7 @@ const tls = certificateFor('127.0.0.1');
 const tlsHost = `127.0.0.1:${await ports()}`;
 
 const fixture = useFixture('tokens', {
+  fullScale: true,
   env: {
     ...KEYS,
     HEADWATER_AUTH__USERS: `[{name="ops",password="${PASSWORD}",admin=true}]`,
