@@ -1,6 +1,9 @@
 # shellcheck shell=bash
 # Builds the node and the tests.
 
+# Lets rustc's allocator use huge pages, which saves about a tenth of its time.
+HUGE_PAGES=(env 'MALLOC_CONF=thp:always,metadata_thp:always')
+
 # Builds the programs and the tests, once per run. nextest then runs the listed binaries without cargo,
 # so it does not wait for the lock that clippy holds.
 build() {
@@ -12,13 +15,13 @@ build() {
 
 # list_tests [WRAPPER…]: builds and lists the tests. Without the examples, which clippy checks.
 list_tests() {
-  "$@" cargo nextest list --locked --workspace --tests --list-type binaries-only --message-format json \
+  "$@" "${HUGE_PAGES[@]}" cargo nextest list --locked --workspace --tests --list-type binaries-only --message-format json \
     >"$OUT/binaries.json"
 }
 
 # Naming one test gives every crate the features that it has in tests, so none is compiled twice.
 build_programs() {
-  cargo build --locked --workspace --bins --test workspace
+  "${HUGE_PAGES[@]}" cargo build --locked --workspace --bins --test workspace
 }
 
 # at_lowest_priority COMMAND…: Linux shares the CPU between sessions before it looks at `nice`, and each browser has a

@@ -22,7 +22,7 @@ run_scripts() {
 
 # clippy [WRAPPER…]
 clippy() {
-  "$@" cargo clippy --locked --quiet --workspace --all-targets -- -D warnings
+  "$@" "${HUGE_PAGES[@]}" cargo clippy --locked --quiet --workspace --all-targets -- -D warnings
 }
 
 lint_without_building() {
