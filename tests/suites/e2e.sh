@@ -1,12 +1,11 @@
 # shellcheck shell=bash
 # Tests with browsers, encoders and players: the files of tests/e2e/specs.
 
-# These mostly wait and check neither frame rates nor latency, so a compiler may use the time that they leave.
-E2E_UNTIMED=(api asleep operations package pages record recorded remotes renewal resume rewind rooms sale sale-api
-  screens sources studio)
-# The same holds for these, whose two lists also run side by side.
-E2E_FIRST=(dash rewind-cluster data)
-E2E_SECOND=(publisher events badlink access archive awake clockcode feed lateness servers session ticker)
+# These check neither frame rates nor latency, so the two lists run side by side, and a compiler may use the time that
+# they leave. Those of the second list need little CPU.
+E2E_UNTIMED=(dash rewind-cluster data operations package pages rewind rooms sale screens studio)
+E2E_LIGHT=(access api archive asleep awake badlink clockcode events feed lateness record recorded remotes renewal resume
+  sale-api servers session sources ticker)
 SPEC_TIMEOUT_MS=900000
 
 describe e2e '[FILE…] --release' '30 min' \
@@ -20,7 +19,6 @@ run_e2e() {
   else
     prepare_e2e || return
     run_untimed_specs
-    run_paired_specs
     run_timed_specs
   fi
 }
@@ -42,19 +40,15 @@ run_specs() {
 }
 
 run_untimed_specs() {
-  step "e2e untimed" run_specs "${E2E_UNTIMED[@]}"
-}
-
-run_paired_specs() {
-  step "e2e paired" run_both_lists
+  step "e2e untimed" run_both_lists
 }
 
 run_both_lists() {
   local status=0
   # Printed afterwards, so that the two reports do not interleave.
-  run_specs "${E2E_SECOND[@]}" >"$OUT/e2e-second.log" 2>&1 &
+  run_specs "${E2E_LIGHT[@]}" >"$OUT/e2e-second.log" 2>&1 &
   local second=$!
-  run_specs "${E2E_FIRST[@]}" || status=1
+  run_specs "${E2E_UNTIMED[@]}" || status=1
   wait "$second" || status=1
   cat "$OUT/e2e-second.log"
   return "$status"
@@ -64,10 +58,10 @@ run_both_lists() {
 run_timed_specs() {
   local name rest=()
   for name in $(list_specs); do
-    [[ " ${E2E_UNTIMED[*]} ${E2E_FIRST[*]} ${E2E_SECOND[*]} " == *" $name "* ]] || rest+=("$name")
+    [[ " ${E2E_UNTIMED[*]} ${E2E_LIGHT[*]} " == *" $name "* ]] || rest+=("$name")
   done
   sync
   step "e2e timed" run_specs "${rest[@]}"
   # The earlier failures again at the end, where a reader looks.
-  sed --separate --quiet '/failing tests:/,$p' "$OUT"/e2e-{untimed,paired}.log | sed 's/^/  | /'
+  sed --quiet '/failing tests:/,$p' "$OUT/e2e-untimed.log" | sed 's/^/  | /'
 }
