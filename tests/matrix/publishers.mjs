@@ -1,7 +1,7 @@
 // The publishers of the matrix: real programs that send H.264 at 15 fps with a keyframe every two seconds, and audio.
 import path from 'node:path';
 import { Program } from '../e2e/lib/processes.mjs';
-import { publishPattern } from '../e2e/lib/fixture.mjs';
+import { leave, publishPattern } from '../e2e/lib/fixture.mjs';
 import { STATIC_FFMPEG } from '../e2e/lib/tools.mjs';
 
 export const FPS = 15;
@@ -72,7 +72,7 @@ function gstreamer(name, [width, height], audio, output) {
 export const PUBLISHERS = {
   chromium: async (name, fixture, stream, [width, height]) => {
     const page = await publishPattern(fixture, stream, { width, height, fps: FPS, bitrate: 400_000 });
-    return { stop: () => page.context().close() };
+    return { stop: () => leave(page) };
   },
   'ffmpeg-whip': (name, { node }, stream, size) =>
     ffmpeg(name, STATIC_FFMPEG, size, [...x264, ...opus, '-f', 'whip', `${node.url}/whip/${stream}`]),

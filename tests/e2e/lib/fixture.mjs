@@ -46,6 +46,12 @@ export async function publishPattern(fixture, stream, query = {}, more = {}) {
   return page;
 }
 
+/** Leaves a publisher's page, which ends its session. If its context is merely closed, the node sees a crash. */
+export async function leave(publisher) {
+  await publisher.goto('about:blank');
+  await publisher.context().close();
+}
+
 /** Plays a stream on the player page and checks that the chosen players output video and audio. */
 export async function playAll(
   fixture,

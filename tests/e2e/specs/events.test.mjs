@@ -1,7 +1,7 @@
 // The server-sent events of a WHEP session, read by a browser's EventSource. Refusals are tested in `origin/tests`.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { publishPattern, useFixture } from '../lib/fixture.mjs';
+import { leave, publishPattern, useFixture } from '../lib/fixture.mjs';
 import { until } from '../lib/wait.mjs';
 
 const fixture = useFixture('events');
@@ -58,7 +58,7 @@ test('a viewer receives events about the publisher and other viewers', async () 
   const other = await fixture.open('other', '/');
   await other.evaluate(`(${watch})('show', '${RELATION}', ['inactive'])`);
   await receives(['viewercount', { viewercount: 2 }]);
-  await publisher.context().close();
+  await leave(publisher);
   await receives(['inactive', {}]);
   const [[kind]] = await events();
   assert.equal(kind, 'active', 'the first event is the current state');

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { allowedOverFloor, checkHls, measureFloor, measureHls, measureWhep } from '../lib/latency.mjs';
-import { publishPattern, useFixture } from '../lib/fixture.mjs';
+import { leave, publishPattern, useFixture } from '../lib/fixture.mjs';
 import { STRICT } from '../lib/options.mjs';
 import { servePlayers } from '../lib/players.mjs';
 import { report } from '../lib/wait.mjs';
@@ -19,7 +19,7 @@ test('WHEP stays near the browser’s own floor', async () => {
   const floor = await measureFloor(fixture);
   const publisher = await publishPattern(fixture, 'latency');
   const whep = await measureWhep(fixture, 'latency');
-  await publisher.context().close();
+  await leave(publisher);
   const over = whep.p50 - floor.p50;
   report('latency', { floor, whep, whepOverFloorMs: over });
   assert.ok(over <= allowedOverFloor(floor, WHEP_OVER_FLOOR_MS), `WHEP is ${over} ms over the browser's floor`);
@@ -34,7 +34,7 @@ for (const [parts, at] of [
     t.after(() => players.stop());
     const publisher = await publishPattern(at, 'latency');
     const hls = await measureHls(at, 'latency', players);
-    await publisher.context().close();
+    await leave(publisher);
     report(`latency-hls-${parts}`, hls);
     checkHls(hls, HLS_P95_MS[parts]);
     // On a busy machine either player may stall, and so fall behind.
