@@ -89,3 +89,16 @@ test("a distant viewer finds a draining node's successor", async (t) => {
   const successor = await new Route(new Servers(urls[0], urls)).successor(new Set());
   assert.equal(successor?.url, urls[1]);
 });
+
+test('a node that is dead, silent or behind an error page is no successor', async (t) => {
+  const saying = (status) => () => ({ body: JSON.stringify({ status }) });
+  const silent = () => new Promise(() => {});
+  const errorPage = () => ({ status: 502, body: '<h1>Bad Gateway</h1>' });
+  const nodes = await Promise.all([saying('draining'), saying('ok'), silent, errorPage, saying('ok')].map(serve));
+  t.after(() => nodes.forEach((node) => node.stop()));
+  nodes[1].stop();
+  const urls = nodes.map(({ url }) => url);
+  const successorAmong = (known) => new Route(new Servers(urls[0], known)).successor(new Set());
+  assert.equal(await successorAmong(urls.slice(0, -1)), null);
+  assert.equal((await successorAmong(urls))?.url, urls.at(-1));
+});
