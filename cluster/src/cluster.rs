@@ -16,6 +16,7 @@ mod members;
 mod open;
 mod options;
 mod propose;
+mod reachable;
 mod recover;
 mod registration;
 mod relay_liveness;
@@ -92,12 +93,13 @@ struct Inner {
     /// Space on the log's disk; unused on a relay.
     disk_space: Arc<DiskSpace>,
     is_low_on_space: AtomicBool,
+    reachability: reachable::Reachability,
     stop: CancellationToken,
 }
 
 crate::prove_thread_safe!(
     Inner: identity, options, address, mode, view, net, links, detector, proposals, voters_seen,
-    relay_queue, application, call_handler, fault, disk_space, is_low_on_space, stop
+    relay_queue, application, call_handler, fault, disk_space, is_low_on_space, reachability, stop
 );
 
 /// How a node learns the cluster's state.
@@ -316,7 +318,8 @@ impl Cluster {
     /// The node is unknown or unreachable, or another node answers.
     pub async fn connect_relay(&self, node: NodeId) -> Result<quinn::Connection, ConnectError> {
         let Some((endpoint, _)) = &self.inner.net else { return Err(ConnectError::Closed) };
-        let address = self.inner.address_of(node);
+        let found = self.inner.links.found_at(node);
+        let address = found.unwrap_or_else(|| self.inner.address_of(node));
         endpoint.connect(&address, Alpn::Relay, Some(node)).await
     }
 

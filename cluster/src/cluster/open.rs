@@ -194,6 +194,7 @@ fn new_inner(
         call_handler: Mutex::new(None),
         fault: tokio_watch::Sender::new(None),
         is_low_on_space: AtomicBool::new(false),
+        reachability: super::reachable::Reachability::default(),
         disk_space: Arc::default(),
         stop: CancellationToken::new(),
         identity,
@@ -388,6 +389,7 @@ async fn start(inner: &Arc<Inner>, queues: Option<InboundQueues>) {
     if inner.raft().is_some() {
         spawn(inner, members::run(inner.clone()));
         spawn(inner, versions::enforce(inner.clone()));
+        spawn(inner, super::reachable::watch_name(inner.clone()));
     }
 }
 

@@ -42,14 +42,16 @@ fn not_ready_reasons(cluster: &Cluster) -> Vec<String> {
     let own = view.node(cluster.node());
     let joined = own.filter(|own| own.info.incarnation == cluster.incarnation());
     let reason = match joined.map(|own| own.state()) {
-        None => Some(
+        None => {
             "the node has not joined its cluster yet: no majority is reachable. Start the other origins, or \
-             see `headwater cluster recover`",
-        ),
-        Some(NodeState::Draining) => Some("the cluster drains the node"),
-        Some(NodeState::Up | NodeState::Down) => None,
+             see `headwater cluster recover`"
+        }
+        Some(NodeState::Draining) => "the cluster drains the node",
+        Some(NodeState::Up | NodeState::Down) => {
+            return Vec::from_iter(cluster.unreachable_reason());
+        }
     };
-    reason.map(str::to_owned).into_iter().collect()
+    vec![reason.to_owned()]
 }
 
 /// The body of a health response.

@@ -105,6 +105,56 @@ async fn a_node_that_restarts_is_taken_back_at_another_address() {
     nodes.close().await;
 }
 
+/// Restarts a node at another address than it advertises.
+async fn move_behind(nodes: &mut Nodes, at: usize, advertise: String) {
+    nodes.clusters.remove(at).shutdown().await;
+    let mut options = options(nodes.folders[at].path().to_owned());
+    options.endpoint = Some(EndpointOptions::new("127.0.0.2:0".parse().unwrap()));
+    options.advertise = Some(advertise);
+    let back = Cluster::open(options).await.unwrap();
+    until("it has joined", || {
+        let view = back.view().borrow().clone();
+        view.node(back.node()).is_some_and(|own| own.info.incarnation == back.incarnation())
+    })
+    .await;
+    nodes.clusters.insert(at, back);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_origin_is_not_relied_on_while_its_name_has_the_old_address() {
+    let mut nodes = Nodes::open(3).await;
+    let old = format!("localhost:{}", nodes.clusters[2].local_address().unwrap().port());
+    move_behind(&mut nodes, 2, old).await;
+    until("only its name is amiss", || {
+        nodes.clusters[2].unreachable_reason().unwrap().contains("does not resolve")
+    })
+    .await;
+    nodes.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_origin_is_not_relied_on_while_it_is_cut_off_from_another_that_is_up() {
+    let mut nodes = Nodes::open(3).await;
+    let old = |nodes: &Nodes, at: usize| nodes.clusters[at].local_address().unwrap().to_string();
+    let (second, third) = (old(&nodes, 1), old(&nodes, 2));
+    move_behind(&mut nodes, 2, third.clone()).await;
+    until("both others find it", || nodes.clusters[2].unreachable_reason().is_none()).await;
+    let moved = nodes.clusters[2].node();
+    until("it is linked", || nodes.clusters[0].inner.links.found_at(moved).is_some()).await;
+    nodes.clusters[0].connect_relay(moved).await.unwrap();
+
+    move_behind(&mut nodes, 1, second).await;
+    until("only the third is amiss", || {
+        nodes.clusters[1].unreachable_reason().unwrap().contains(&third)
+    })
+    .await;
+    assert_eq!(nodes.clusters[2].unreachable_reason(), None, "it stays in service");
+    nodes.clusters.pop().unwrap().shutdown().await;
+    until("one that is down is not awaited", || nodes.clusters[1].unreachable_reason().is_none())
+        .await;
+    nodes.close().await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_that_have_all_moved_find_each_other_by_one_of_them() {
     let mut nodes = Nodes::open(3).await;
