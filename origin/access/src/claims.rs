@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use headwater_media::StreamName;
 use ipnet::IpNet;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::pattern::StreamGlob;
@@ -55,7 +56,6 @@ impl Id {
     }
 }
 
-#[derive(Deserialize)]
 pub(crate) struct Claims {
     exp: Option<f64>,
     nbf: Option<f64>,
@@ -65,13 +65,12 @@ pub(crate) struct Claims {
     jti: Option<Id>,
     publish: Option<Texts>,
     play: Option<Texts>,
-    /// Other systems' tokens use this name for other things.
-    room: Option<Value>,
+    room: Option<Texts>,
     paddle: Option<Value>,
     name: Option<Value>,
     bid_limit: Option<Value>,
-    /// It only orders a bidder's tokens, so any form is accepted.
-    iat: Option<Value>,
+    /// It only orders a bidder's tokens.
+    iat: Option<f64>,
     api: Option<bool>,
     admin: Option<bool>,
     preview: Option<bool>,
@@ -80,6 +79,57 @@ pub(crate) struct Claims {
     countries: Option<Texts>,
     mediamtx_permissions: Option<Permissions>,
     video: Option<LiveKitGrant>,
+}
+
+/// A token's claims before their types are checked.
+#[derive(Deserialize)]
+pub(crate) struct RawClaims(serde_json::Map<String, Value>);
+
+impl RawClaims {
+    /// Identity providers use our names for their own ends, so another type only grants nothing.
+    fn granting<T: DeserializeOwned>(&mut self, name: &str) -> Option<T> {
+        serde_json::from_value(self.0.remove(name)?).unwrap_or(None)
+    }
+
+    /// A restriction that cannot be read is never taken for none.
+    fn restricting<T: DeserializeOwned>(
+        &mut self,
+        name: &str,
+        expected: &str,
+    ) -> Result<Option<T>, String> {
+        let value = self.0.remove(name).unwrap_or_default();
+        serde_json::from_value(value).map_err(|_| format!("`{name}` must be {expected}"))
+    }
+
+    pub(crate) fn read(mut self) -> Result<Claims, String> {
+        let (time, id) = ("a number of seconds since 1970", "a text or a whole number");
+        let list = "a text or a list of texts";
+        Ok(Claims {
+            exp: self.restricting("exp", time)?,
+            nbf: self.restricting("nbf", time)?,
+            iss: self.restricting("iss", "a text")?,
+            aud: self.restricting("aud", list)?,
+            // Bans, limits and revocations go by these two.
+            sub: self.restricting("sub", id)?,
+            jti: self.restricting("jti", id)?,
+            max_sessions: self.restricting("max_sessions", "a whole number")?,
+            networks: self.restricting("networks", list)?,
+            countries: self.restricting("countries", list)?,
+            preview: self.restricting("preview", "true or false")?,
+            publish: self.granting("publish"),
+            play: self.granting("play"),
+            room: self.granting("room"),
+            api: self.granting("api"),
+            admin: self.granting("admin"),
+            mediamtx_permissions: self.granting("mediamtx_permissions"),
+            video: self.granting("video"),
+            iat: self.granting("iat"),
+            // `SaleRights` checks these, in a room.
+            paddle: self.granting("paddle"),
+            name: self.granting("name"),
+            bid_limit: self.granting("bid_limit"),
+        })
+    }
 }
 
 /// MediaMTX's permissions, which some identity providers can only write as a text.
@@ -140,17 +190,16 @@ impl Claims {
             )));
         }
         let admin = may_operate && self.admin == Some(true);
-        let room = self.room.clone().and_then(|it| serde_json::from_value::<Texts>(it).ok());
-        let is_clerk = may_operate && texts(room.as_ref()).iter().any(|right| right == CLERK);
+        let is_clerk = may_operate && texts(self.room.as_ref()).iter().any(|right| right == CLERK);
         let members = [&self.paddle, &self.name, &self.bid_limit].map(Option::as_ref);
         let sale = match request.protocol {
             Protocol::Room => SaleRights::read(is_clerk, members)
                 .map_err(|why| Reason::TokenMalformed.because(format!("the token's {why}")))?,
             _ => None,
         };
-        let issued = self.iat.as_ref().and_then(Value::as_f64).map(|seconds| seconds as u64);
+        let issued = self.iat.map(|seconds| seconds as u64);
         let sale = sale.map(|rights| Box::new(SaleRights { issued, ..*rights }));
-        let room = RoomRights::named(texts(room.as_ref()));
+        let room = RoomRights::named(texts(self.room.as_ref()));
         if request.protocol == Protocol::Room && room.is_none() && !admin {
             return Err(Reason::NoRight.because("the token needs a room claim, such as [\"read\"]"));
         }

@@ -66,7 +66,7 @@ pub use tickets::Ticket;
 #[doc(hidden)]
 pub fn fuzz_target(text: &str) {
     let _ = token::Token::parse(text).map(|token| token.unverified_claims());
-    let _ = serde_json::from_str::<claims::Claims>(text);
+    let _ = serde_json::from_str(text).map(claims::RawClaims::read);
     let _ = pass::PassKey::new(b"fuzz").read("cam", text);
     let _ = Credentials::from_query(text);
 }

@@ -6,7 +6,7 @@ use jsonwebtoken::{Algorithm, DecodingKey};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
-use crate::claims::Claims;
+use crate::claims::{Claims, RawClaims};
 use crate::refusal::{Reason, Refusal};
 use crate::settings::Key;
 
@@ -68,7 +68,7 @@ impl<'a> Token<'a> {
     }
 
     pub(crate) fn unverified_claims(&self) -> Result<Claims, Refusal> {
-        decode(self.claims).map_err(|error| {
+        decode(self.claims).and_then(RawClaims::read).map_err(|error| {
             Reason::TokenMalformed.because(format!("the token's claims are invalid: {error}"))
         })
     }

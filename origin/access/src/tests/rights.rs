@@ -136,3 +136,41 @@ async fn a_webhook_that_fails_or_garbles_a_bidder_neither_admits_nor_disowns_it(
         assert!(refusal.to_string().contains(cause), "{token}: {refusal}");
     }
 }
+
+#[tokio::test]
+async fn a_granting_claim_of_another_type_grants_nothing_and_spoils_nothing() {
+    let access = access(|_| {});
+    for claim in ["admin", "api", "publish", "room", "video", "mediamtx_permissions"] {
+        for value in [json!("true"), json!(1), json!({ "room": 7 }), json!(["cam", true])] {
+            let query = token(json!({ "play": "cam", claim: value }));
+            let grant = access.authorize(&request(Action::Play, "cam", &query)).await.unwrap();
+            assert!(!grant.admin, "{claim}: {value}");
+            for action in [Action::Publish, Action::Look, Action::Admin] {
+                let refused = refusal(&access, action, "cam", &query).await;
+                assert_eq!(refused, Some(Reason::NoRight), "{claim}: {value}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_restricting_claim_of_another_type_refuses_and_is_named() {
+    let access = access(|_| {});
+    for claim in [
+        "exp",
+        "nbf",
+        "iss",
+        "aud",
+        "sub",
+        "jti",
+        "max_sessions",
+        "networks",
+        "countries",
+        "preview",
+    ] {
+        let query = token(json!({ "play": "cam", claim: { "of": "another service" } }));
+        let refusal = access.authorize(&request(Action::Play, "cam", &query)).await.unwrap_err();
+        assert_eq!(refusal.reason(), Reason::TokenMalformed);
+        assert!(refusal.to_string().contains(&format!("`{claim}` must be")), "{refusal}");
+    }
+}
