@@ -207,6 +207,21 @@ impl SessionId {
     pub fn from_random(bytes: [u8; 16]) -> Self {
         Self(u128::from_be_bytes(bytes))
     }
+
+    /// The id with the low 16 bits of the number of the node that has the session. 112 bits stay random.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_node(self, node: u64) -> Self {
+        const NODE: u128 = 0xffff << 64;
+        Self(self.0 & !NODE | u128::from(node) << 64 & NODE)
+    }
+
+    /// Whether [`Self::of_node`] may have made it for this node.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_of_node(self, node: u64) -> bool {
+        self.of_node(node) == self
+    }
 }
 
 impl fmt::Display for SessionId {

@@ -126,7 +126,8 @@ impl Node {
         };
         let bridge = Bridge::new(cluster.clone(), media, hop);
         ownership.set_bridge(&bridge);
-        let mut access = Access::new(tree.auth.open).named(options::host_name());
+        let mut access =
+            Access::new(tree.auth.open).named(options::host_name()).of_node(cluster.node().0);
         if tree.http.enabled {
             access = access.at(tree.http.listen.ip());
         }

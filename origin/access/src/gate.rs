@@ -41,6 +41,7 @@ pub struct Access {
     identifier: Arc<Identifier>,
     pub(crate) tickets: Arc<Tickets>,
     is_encrypted_only: Arc<OnceLock<StreamFilter>>,
+    node: u64,
 }
 
 type StreamFilter = Box<dyn Fn(&StreamName) -> bool + Send + Sync>;
@@ -61,7 +62,15 @@ impl Access {
             tickets: Arc::new(Tickets::new(Arc::clone(&identifier))),
             identifier,
             is_encrypted_only: Arc::default(),
+            node: 0,
         }
+    }
+
+    /// Puts the node's id into those of its sessions, so that other nodes find them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_node(self, node: u64) -> Self {
+        Self { node, ..self }
     }
 
     /// Treats the node's listen address as local, like loopback. Wildcard addresses are ignored: in
@@ -204,7 +213,7 @@ impl Access {
             if let (Action::Play, Some(stream)) = (request.action, &request.stream) {
                 self.check_clear(stream)?;
             }
-            let id = SessionId::from_random(random()?);
+            let id = SessionId::from_random(random()?).of_node(self.node);
             request.session = Some(id);
             let grant = self.decide(&policy, &request).await?;
             let _share = self.take_viewer_share(limits, &request, &grant)?;

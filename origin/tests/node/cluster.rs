@@ -9,10 +9,14 @@ use headwater::config::{Input, RawConfig, Value};
 use headwater_live::ingest::{EndReason, Publisher, RawFrame};
 use headwater_media::codec::opus::OpusConfig;
 use headwater_media::{ClockRate, Codec, MediaKind, MediaTime, StreamName, TrackName};
+use http_body_util::BodyExt as _;
+use hyper_util::client::legacy::Client;
+use hyper_util::rt::TokioExecutor;
 use serde_json::Value as Json;
 
 use crate::cli::{headwater, outcome, run};
 use crate::support::{Running, TIMEOUT, config, fields, folder, publishing, request};
+use crate::webrtc::offer;
 
 const JSON: (&str, &str) = ("Content-Type", "application/json");
 
@@ -94,6 +98,43 @@ async fn a_single_node_leads_its_cluster_and_its_status_matches_the_openapi_docu
     let status = node.get("/api/v1/cluster").await.json();
     assert_eq!((&status["cluster"], &status["nodes"][0]["incarnation"]), (&cluster, &2.into()));
     node.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn any_node_answers_for_a_webrtc_session() {
+    let first = Running::start("balanced-a", |raw| raw.cluster.name = read("a")).await;
+    let second = join(&first, "balanced-b", "b").await;
+    until("it is ready", &second, "/readyz", |status, _| status == 200).await;
+    let open = async |path, direction| {
+        let sdp = [("Content-Type", "application/sdp")];
+        let created = first.send(request("POST", path, &sdp, &offer(direction))).await;
+        created.header("location").to_owned()
+    };
+    let publisher = open("/whip/a", "sendonly").await;
+    let viewer = open("/whep/a", "recvonly").await;
+
+    let restart = "a=ice-ufrag:efgh\r\na=ice-pwd:efghefghijklmnopqrstuvwx\r\n";
+    let headers = [("Content-Type", "application/trickle-ice-sdpfrag"), ("If-Match", "*")];
+    let restarted = second.send(request("PATCH", &publisher, &headers, restart)).await;
+    assert_eq!(restarted.status, 200);
+    assert!(String::from_utf8_lossy(&restarted.body).contains("a=candidate"));
+    assert!(!restarted.header("etag").is_empty());
+    let stranger = [("X-Forwarded-For", "203.0.113.9")];
+    assert_eq!(second.send(request("DELETE", &viewer, &stranger, "")).await.status, 401);
+
+    let client = Client::builder(TokioExecutor::new()).build_http::<String>();
+    let url = format!("http://{}{viewer}/sse/viewercount", second.http);
+    let mut feed = client.get(url.parse().unwrap()).await.unwrap().into_body();
+    let event = feed.frame().await.unwrap().unwrap().into_data().unwrap();
+    assert!(event.starts_with(b"event: viewercount"), "{event:?}");
+    assert_eq!(second.send(request("DELETE", &viewer, &[], "")).await.status, 200);
+    tokio::time::timeout(TIMEOUT, feed.collect()).await.unwrap().unwrap();
+    assert_eq!(second.get(&viewer).await.json()["type"], "session-not-found");
+
+    // Without a majority, the first node never counts as down.
+    first.stop().await.unwrap();
+    assert_eq!(second.get(&publisher).await.json()["type"], "session-unreachable");
+    second.stop().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]

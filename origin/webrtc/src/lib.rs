@@ -5,6 +5,7 @@
 
 mod config;
 mod events;
+mod forward;
 mod ice;
 mod layer_requests;
 mod layer_switch;
@@ -21,9 +22,10 @@ mod whep;
 mod whip;
 
 use std::net::SocketAddr;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, SystemTime};
 
+use async_trait::async_trait;
 use axum::Router;
 use axum::body::Body;
 use axum::response::Response;
@@ -49,6 +51,8 @@ pub struct WebRtcService {
     sessions: WebRtcSessions,
     observer: Option<Arc<dyn StartObserver>>,
     tls_port: OnceLock<Arc<TlsPort>>,
+    forwarding: forward::Slots,
+    this: Weak<Self>,
 }
 
 impl WebRtcService {
@@ -60,7 +64,10 @@ impl WebRtcService {
     ) -> Arc<Self> {
         let config = context.startup.section::<WebRtcSection>().into_owned();
         let (context, tls_port) = (Arc::clone(context), OnceLock::new());
-        Arc::new(Self { context, config, sfu, sessions, observer, tls_port })
+        Arc::new_cyclic(|this| {
+            let (forwarding, this) = (forward::Slots::default(), this.clone());
+            Self { context, config, sfu, sessions, observer, tls_port, forwarding, this }
+        })
     }
 
     /// Announces WebRTC on the HTTPS listener's `port`, and returns what takes its connections. `None`
@@ -102,8 +109,19 @@ impl WebRtcService {
     }
 }
 
+#[async_trait]
 impl Capability for WebRtcService {
     fn routes(self: Arc<Self>) -> Router {
         signalling::router().with_state(self)
+    }
+
+    fn call_prefixes(&self) -> &'static [u8] {
+        &[forward::CALL_PREFIX]
+    }
+
+    /// The caller reports an empty answer as unreadable.
+    async fn answer(&self, _: u8, call: &[u8]) -> Vec<u8> {
+        let Some(service) = self.this.upgrade() else { return Vec::new() };
+        forward::answer(service, call).await.unwrap_or_default()
     }
 }

@@ -8,9 +8,11 @@ use std::sync::Arc;
 use dashmap::DashMap;
 use headwater_live::share::{ClientShare, ClientSlot, ClientSlots};
 use headwater_media::{SessionId, StreamName};
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_util::sync::CancellationToken;
 
+use crate::forward::Feed;
 use crate::layers::LayerSelector;
 
 /// The open WHIP and WHEP sessions. Bounded by `[limits] sessions`, since each is also in the
@@ -39,6 +41,8 @@ struct Entry {
     feed: CancellationToken,
     /// The feed was deleted and no new one has been requested.
     feed_deleted: bool,
+    /// The newest feed that was opened through another node, with its number.
+    forwarded: Option<(u64, Arc<Mutex<Feed>>)>,
 }
 
 impl WebRtcSessions {
@@ -82,7 +86,9 @@ impl WebRtcSessions {
         selector: Option<Arc<LayerSelector>>,
     ) {
         let feed = CancellationToken::new();
-        self.open.insert(id, Entry { stream, protocol, selector, feed, feed_deleted: false });
+        let entry =
+            Entry { stream, protocol, selector, feed, feed_deleted: false, forwarded: None };
+        self.open.insert(id, entry);
     }
 
     pub(crate) fn remove(&self, id: SessionId) {
@@ -124,6 +130,19 @@ impl WebRtcSessions {
         let feed = CancellationToken::new();
         std::mem::replace(&mut entry.feed, feed.clone()).cancel();
         Some(feed)
+    }
+
+    /// Keeps a feed for another node to poll, and returns its number.
+    pub(crate) fn keep_forwarded_feed(&self, id: SessionId, feed: Feed) -> Option<u64> {
+        let mut entry = self.open.get_mut(&id)?;
+        let number = entry.forwarded.as_ref().map_or(0, |(previous, _)| previous + 1);
+        entry.forwarded = Some((number, Arc::new(Mutex::new(feed))));
+        Some(number)
+    }
+
+    pub(crate) fn forwarded_feed(&self, id: SessionId, number: u64) -> Option<Arc<Mutex<Feed>>> {
+        let (newest, feed) = self.open.get(&id)?.forwarded.clone()?;
+        (newest == number).then_some(feed)
     }
 }
 

@@ -26,7 +26,8 @@ use http::request::Parts;
 use http::{HeaderMap, Method, StatusCode, Uri};
 
 use crate::{
-    IceServer, WebRtcService, events, layer_requests, renewal, reply, standby, tls_port, whep, whip,
+    IceServer, WebRtcService, events, forward, layer_requests, renewal, reply, standby, tls_port,
+    whep, whip,
 };
 use headwater_http::params::PathParam;
 use headwater_http::{Local, Peer};
@@ -44,7 +45,7 @@ const SESSION_METHODS: &str = "GET, HEAD, PATCH, DELETE, OPTIONS";
 
 static REFUSALS: LogLimit = LogLimit::new();
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize, serde::Deserialize)]
 pub(crate) enum Protocol {
     Whip,
     Whep,
@@ -126,12 +127,12 @@ pub(crate) struct Request {
     pub(crate) service: Arc<WebRtcService>,
     pub(crate) context: Arc<Context>,
     pub(crate) parts: Parts,
-    peer: SocketAddr,
-    protocol: Protocol,
+    pub(crate) peer: SocketAddr,
+    pub(crate) protocol: Protocol,
 }
 
 impl Request {
-    fn new(
+    pub(crate) fn new(
         service: Arc<WebRtcService>,
         peer: SocketAddr,
         parts: Parts,
@@ -179,6 +180,30 @@ impl Request {
                 _ => Err(reply::wrong_method(ENDPOINT_METHODS)),
             };
         };
+        let id = session.split('/').next().and_then(|id| id.parse().ok());
+        let id = id.filter(|_| method != Method::OPTIONS);
+        match id.and_then(|id| forward::node_of(&self.context, id)).zip(id) {
+            Some(elsewhere) => forward::send(self, elsewhere, path, body).await,
+            None => self.about_session(stream, session, body).await,
+        }
+    }
+
+    /// Answers a request that another node has passed on. It opens no session, and goes no further.
+    pub(crate) async fn answer_forwarded(&self, path: &str, body: Body) -> Response {
+        let answer = match params::stream_and_session(path) {
+            Ok((stream, Some(session))) => self.about_session(stream, session, body).await,
+            _ => Err(errors::no_such_session()),
+        };
+        answer.into_response()
+    }
+
+    /// `session` is the session's id and what follows it in the path.
+    async fn about_session(
+        &self,
+        stream: StreamName,
+        session: &str,
+        body: Body,
+    ) -> Result<Response, Problem> {
         if let Some((session, renewal::PATH)) = session.split_once('/') {
             return renewal::answer(self, &stream, session, body).await;
         }
@@ -189,7 +214,7 @@ impl Request {
                 _ => events::answer(self, &stream, session, rest, body).await,
             };
         }
-        match *method {
+        match self.parts.method {
             Method::OPTIONS => {
                 let accept = Some((reply::ACCEPT_PATCH, FRAGMENT));
                 Ok(reply::options(SESSION_METHODS, accept))
