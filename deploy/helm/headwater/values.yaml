@@ -16,17 +16,18 @@ webrtc:
   #   loadBalancer  port 3190N of one address leads to origin N; relays then serve HTTP alone
   mode: hostPort
   # The address that viewers send to. With loadBalancer, the balancer's. $(HOST_IP) is a private address
-  # in most clouds, so use loadBalancer there.
+  # in most clouds, so use loadBalancer there. If each Service has its own balancer, a list of all their IP addresses.
   publicAddress: $(HOST_IP)
   # Ports from 8189, one for each core that WebRTC may use. With loadBalancer always 1.
   workers: 1
   # For each origin's Service with loadBalancer. NodePort suits a balancer of your own in front of the
-  # machines; LoadBalancer needs your cloud's annotations for sharing one address.
+  # machines. It takes the same keys as ingest.
   service:
     type: NodePort
     annotations: {}
 
-# Where viewers reach one pod by HTTP, to fail over to it. $(POD_NAME) and $(HOST_IP) are replaced.
+# Where viewers reach one pod by HTTP, to fail over to it. $(POD_NAME) and $(HOST_IP) are replaced, and with
+# loadBalancer $(POD_INDEX).
 # By default port 8080 of its machine, or with loadBalancer port 3180N of the balancer.
 publicUrl: ""
 
@@ -39,6 +40,7 @@ extraVolumeMounts: []
 origins:
   # 1, 3 or 5.
   replicas: 3
+  # Cannot change after the installation. The recording spool takes up to three quarters, unless you set its size.
   storage: 2Gi
   storageClass: ""
   resources:
@@ -52,18 +54,42 @@ relays:
     requests: { cpu: "1", memory: 1Gi }
     limits: { memory: 1Gi }
   nodeSelector: {}
+  # HTTP, for a CDN or an ingress's /hls/ and /dash/. It takes the same keys as ingest.
+  service:
+    type: ClusterIP
+    annotations: {}
   autoscaling:
     # Needs the pods' headwater_load_ratio in the custom metrics API, as by prometheus-adapter.
     enabled: false
     maxReplicas: 20
     load: 600m
 
-# RTMP and SRT, to any origin.
+# RTMP, SRT and WHIP, to any origin.
 ingest:
+  # ClusterIP, NodePort or LoadBalancer.
   type: ClusterIP
   annotations: {}
+  # Local keeps clients' addresses, but only machines with a pod answer. With Cluster all do.
+  # By default Local, except that an installed NodePort keeps its policy.
+  externalTrafficPolicy: ""
+  # AWS refuses ClientIP.
+  sessionAffinity: None
+  # The rest is for LoadBalancer. The class cannot change later, and AWS refuses loadBalancerIP.
+  loadBalancerClass: ""
+  loadBalancerIP: ""
+  loadBalancerSourceRanges: []
+  # true: one balancer for TCP and UDP. false: UDP gets a second Service, whose name ends in -udp.
+  # By default false, except that a balancer which already serves both keeps them.
+  mixedProtocols: null
 
-# HTTP, to any node that serves WebRTC.
+# HTTP, to any node that serves WebRTC. It takes the same keys as ingest.
 http:
   type: ClusterIP
   annotations: {}
+
+# Further annotations for single Services, by their name after the release's: { origin-0-udp: { KEY: VALUE } }.
+serviceAnnotations: {}
+
+# How long a pod serves on before it drains, so that balancers stop sending to it first. By default 30 if ingest,
+# http or relays.service is a LoadBalancer, and otherwise 0. Without effect before Kubernetes 1.30.
+stopDelaySeconds: null

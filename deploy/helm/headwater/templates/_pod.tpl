@@ -17,6 +17,8 @@ app.kubernetes.io/component: {{ . }}
 {{- end }}
 {{- $isOrigin := eq .role "origin" }}
 {{- $onHost := ne $mode "loadBalancer" }}
+{{- $addresses := join "," $all.webrtc.publicAddress }}
+{{- $stopDelay := include "headwater.stopDelay" .root | int }}
 metadata:
   labels: {{- include "headwater.labels" . | nindent 4 }}
   annotations:
@@ -27,7 +29,7 @@ spec:
   dnsPolicy: ClusterFirstWithHostNet
   {{- end }}
   # SIGTERM drains a node within its drain_timeout.
-  terminationGracePeriodSeconds: 30
+  terminationGracePeriodSeconds: {{ add 30 $stopDelay }}
   imagePullSecrets: {{- toYaml $all.image.pullSecrets | nindent 4 }}
   automountServiceAccountToken: false
   # These variables would be taken for settings if the release is called headwater.
@@ -61,20 +63,23 @@ spec:
         - { name: HEADWATER_CLUSTER__LISTEN, value: "$(POD_IP):4443" }
         - { name: HEADWATER_CLUSTER__JOIN_URL, value: "http://{{ $name }}-join:8080" }
         - { name: HEADWATER_CLUSTER__RELAY_SECRET, valueFrom: { secretKeyRef: { name: {{ $name }}, key: relay-secret } } }
-        - { name: HEADWATER_WEBRTC__PUBLIC_ADDRESSES, value: {{ quote $all.webrtc.publicAddress }} }
+        - { name: HEADWATER_WEBRTC__PUBLIC_ADDRESSES, value: {{ quote $addresses }} }
         - { name: HEADWATER_WEBRTC__WORKERS, value: {{ ternary $all.webrtc.workers 1 $onHost | quote }} }
         {{- if $isOrigin }}
         - { name: HEADWATER_CLUSTER__JOIN_SECRET, valueFrom: { secretKeyRef: { name: {{ $name }}, key: join-secret } } }
         - { name: HEADWATER_CLUSTER__ADVERTISE, value: "$(POD_NAME).{{ $name }}-origins:4443" }
         - { name: HEADWATER_CLUSTER__FIRST, value: {{ $name }}-origin-0 }
         - { name: HEADWATER_CLUSTER__FORGET_RELAYS_AFTER, value: 5m }
+        {{- with include "headwater.spool" $all }}
+        - { name: HEADWATER_RECORDING__SPOOL, value: {{ . }} }
+        {{- end }}
         {{- else }}
         - { name: HEADWATER_CLUSTER__EPHEMERAL, value: "true" }
         {{- end }}
         {{- if and $isOrigin (not $onHost) }}
         - { name: POD_INDEX, valueFrom: { fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" } } }
         - { name: HEADWATER_WEBRTC__LISTEN, value: "$(POD_IP):3190$(POD_INDEX)" }
-        - { name: HEADWATER_CLUSTER__HTTP, value: {{ $all.publicUrl | default (printf "http://%s:3180$(POD_INDEX)" $all.webrtc.publicAddress) | quote }} }
+        - { name: HEADWATER_CLUSTER__HTTP, value: {{ $all.publicUrl | default (printf "http://%s:3180$(POD_INDEX)" $addresses) | quote }} }
         {{- else if not $onHost }}
         - { name: HEADWATER_WEBRTC__ENABLED, value: "false" }
         {{- else }}
@@ -103,6 +108,9 @@ spec:
       startupProbe: { httpGet: { path: /healthz, port: http }, periodSeconds: 1, failureThreshold: 300 }
       livenessProbe: { httpGet: { path: /healthz, port: http }, timeoutSeconds: 5 }
       readinessProbe: { httpGet: { path: /readyz, port: http }, periodSeconds: 1, failureThreshold: 2 }
+      {{- if $stopDelay }}
+      lifecycle: { preStop: { sleep: { seconds: {{ $stopDelay }} } } }
+      {{- end }}
       resources: {{- toYaml .own.resources | nindent 8 }}
       securityContext:
         readOnlyRootFilesystem: true
