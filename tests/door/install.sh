@@ -89,6 +89,14 @@ need_python_peers() {
     --target "$TOOLS/peers.new" threefive 'moto[s3]' flask flask-cors && mv "$TOOLS/peers.new" "$TOOLS/peers"
 }
 
+# Debian has no Helm, but it has the libraries with which Helm renders a chart.
+need_chart_renderer() {
+  [[ $TOOLS/render-chart -nt tests/deploy/render-chart.go ]] && return 0
+  need_apt go=golang-go golang-github-masterminds-sprig-dev golang-k8s-sigs-yaml-dev &&
+    GO111MODULE=off GOPATH=/usr/share/gocode GOCACHE=$TOOLS/go-cache \
+      go build -o "$TOOLS/render-chart" tests/deploy/render-chart.go
+}
+
 need_npm() {
   local folder=$1
   cmp -s "$folder/package-lock.json" "$folder/node_modules/.of-lock" && return 0
@@ -123,7 +131,8 @@ setup_unit() {
 
 setup_e2e() {
   need_apt chromium-headless-shell nft=nftables ip=iproute2 openssl=openssl && need_encoders && need_players &&
-    need_otlp && need_python_peers && need_npm tests/e2e && need_npm tests/lint && install_react_example
+    need_otlp && need_python_peers && need_chart_renderer && need_npm tests/e2e && need_npm tests/lint &&
+    install_react_example
 }
 
 # A fresh copy of the example with the packed library, made here since the tests have no network.
