@@ -1,20 +1,23 @@
 // Three origins and two relays find each other and are replaced one by one, as the Helm chart has it, under 50 viewers.
 import assert from 'node:assert/strict';
+import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
 import http from 'node:http';
 import path from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { launch, open, waitForFrames } from '../e2e/lib/browser.mjs';
-import { BINARY, ports, startNode } from '../e2e/lib/node.mjs';
+import { BINARY, ports } from '../e2e/lib/node.mjs';
 import { Program } from '../e2e/lib/processes.mjs';
 import { OUT, report, until } from '../e2e/lib/wait.mjs';
+import { Pods } from './pods.mjs';
 
 const STREAM = 'live/show';
 const LOADTEST = path.join(path.dirname(BINARY), 'headwater-loadtest');
 const FREEZE_MAX_MS = 1000;
 /** The chart's `minReadySeconds`. */
 const READY_FOR_MS = 5000;
+const WRITE_INTERVAL_MS = 250;
 
 const isReady = (node) =>
   fetch(`${node.url}/readyz`).then(
@@ -73,6 +76,53 @@ async function publish(origins, signal) {
   }
 }
 
+/** Waits as Kubernetes does before it stops the next pod: until this one has been ready without a break. */
+function untilAvailable(node) {
+  let unreadyAt = Date.now();
+  const isAvailable = async () => {
+    if (!(await isReady(node))) unreadyAt = Date.now();
+    return Date.now() - unreadyAt >= READY_FOR_MS;
+  };
+  return until(`${node.name} is available`, isAvailable, 120_000);
+}
+
+/** Revokes a token, which takes a majority of the origins. */
+async function write(origin) {
+  const response = await fetch(`${origin.url}/api/v1/tokens/${randomUUID()}`, { method: 'DELETE' });
+  assert.equal(response.status, 204, `a write at ${origin.name}: ${await response.text()}`);
+}
+
+/** Replaces the origins from the last to the first, while the others write. Returns the number of writes. */
+async function rollOrigins(pods, origins) {
+  let writes = 0;
+  for (const node of origins.toReversed()) {
+    const others = origins.filter((origin) => origin !== node);
+    const writeAtOthers = async () => {
+      await Promise.all(others.map(write));
+      writes += others.length;
+    };
+    const writeDuring = async (step) => {
+      const ended = step.then(() => true);
+      while (!(await Promise.race([ended, sleep(WRITE_INTERVAL_MS)]))) await writeAtOthers();
+    };
+    await writeDuring(node.program.stop());
+    assert.equal(node.program.ended, '0');
+    // A pod can take long to start, so the others must do without it.
+    await writeAtOthers();
+    pods.replace(node);
+    await writeDuring(untilAvailable(node));
+  }
+  return writes;
+}
+
+async function rollRelays(pods, relays) {
+  for (const node of relays) {
+    assert.equal(await node.program.stop(), '0');
+    pods.replace(node);
+    await untilAvailable(node);
+  }
+}
+
 function recordFreezes() {
   const { video } = window.playerOf('whep');
   let last = performance.now();
@@ -84,13 +134,14 @@ function recordFreezes() {
   video.requestVideoFrameCallback(onFrame);
 }
 
-test('no viewer’s video stands for more than a second in a rolling upgrade', async (t) => {
+test('a rolling upgrade keeps the majority, and no viewer’s video stands for more than a second', async (t) => {
   const [origins, relays, done] = [[], [], new AbortController()];
   const settings = (more) =>
     Object.fromEntries(Object.entries(more).map(([key, value]) => [`HEADWATER_CLUSTER__${key}`, value]));
   const shared = { JOIN_URL: await joinService(t, origins), RELAY_SECRET: 'the-secret-of-the-relays' };
+  const pods = new Pods(t);
   const start = async (list, name, more) =>
-    list.push(await startNode(`rolling-${name}`, { env: settings({ ...shared, NAME: name, ...more }) }));
+    list.push(await pods.start(name, settings({ ...shared, NAME: name, ...more })));
   t.after(() => {
     done.abort();
     return Promise.all([...origins, ...relays].map((node) => node.kill()));
@@ -99,12 +150,14 @@ test('no viewer’s video stands for more than a second in a rolling upgrade', a
     ...[0, 1, 2].map((at) =>
       start(origins, `origin-${at}`, {
         JOIN_SECRET: 'the-secret-of-the-origins',
+        ADVERTISE: Pods.addressOf(`origin-${at}`),
         FIRST: 'origin-0',
         FORGET_RELAYS_AFTER: '2s',
       }),
     ),
     ...[0, 1].map((at) => start(relays, `relay-${at}`, { ROLE: 'relay', EPHEMERAL: 'true' })),
   ]);
+  origins.sort((one, other) => one.name.localeCompare(other.name));
   const isWhole = async () => {
     const { nodes } = await origins[0].api('/api/v1/cluster');
     return (
@@ -132,6 +185,7 @@ test('no viewer’s video stands for more than a second in a rolling upgrade', a
     figures,
     ...[...relays, ...origins].flatMap(({ url }) => ['--server', url]),
   ]);
+  t.after(() => viewers.kill());
   const browser = await launch();
   t.after(() => browser.close());
   const pages = [];
@@ -146,15 +200,7 @@ test('no viewer’s video stands for more than a second in a rolling upgrade', a
   await Promise.all(pages.map((page) => page.evaluate(recordFreezes)));
 
   // Kubernetes rolls both at the same time.
-  await Promise.all(
-    [origins.toReversed(), relays].map(async (nodes) => {
-      for (const node of nodes) {
-        assert.equal(await node.program.stop(), '0');
-        await node.restart();
-        await sleep(READY_FOR_MS);
-      }
-    }),
-  );
+  const [writes] = await Promise.all([rollOrigins(pods, origins), rollRelays(pods, relays)]);
   await until('the old relays are forgotten', isWhole);
   await Promise.all(pages.map((page) => waitForFrames(page, 'whep')));
   const [webrtc, byHttp] = await Promise.all(pages.map((page) => page.evaluate(() => Math.round(window.freeze))));
@@ -168,7 +214,7 @@ test('no viewer’s video stands for more than a second in a rolling upgrade', a
     browser: { webrtc, http: byHttp },
     generated: { whep: whep.counts.longest_gap_us / 1000, hls: hls.hls.stalls.max_ms ?? 0 },
   };
-  report('rolling', freezes);
+  report('rolling', { ...freezes, writes });
   assert.deepEqual(
     [whep, hls].map(({ failed, without_frames: without }) => failed + without),
     [0, 0],
@@ -176,7 +222,11 @@ test('no viewer’s video stands for more than a second in a rolling upgrade', a
 
   await origins[1].program.kill();
   fs.rmSync(origins[1].data, { recursive: true });
-  await origins[1].restart();
+  pods.replace(origins[1]);
+  await untilAvailable(origins[1]);
   await until('an origin with a new disk has replaced itself', isWhole);
-  assert.ok(Math.max(...Object.values(freezes).flatMap(Object.values)) < FREEZE_MAX_MS);
+  assert.ok(
+    Math.max(...Object.values(freezes).flatMap(Object.values)) < FREEZE_MAX_MS,
+    'the majority held, but video froze: see the figures above, which need an idle machine',
+  );
 });
