@@ -227,6 +227,6 @@ test('a rolling upgrade keeps the majority, and no viewer’s video stands for m
   await until('an origin with a new disk has replaced itself', isWhole);
   assert.ok(
     Math.max(...Object.values(freezes).flatMap(Object.values)) < FREEZE_MAX_MS,
-    'the majority held, but video froze: see the figures above, which need an idle machine',
+    'the majority held, but video froze: see the figures above',
   );
 });
