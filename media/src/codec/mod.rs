@@ -19,6 +19,8 @@ mod range;
 #[doc(hidden)]
 pub mod sei;
 pub mod silence;
+#[doc(hidden)]
+pub mod slice_headers;
 #[cfg(test)]
 pub(crate) mod testing;
 #[doc(hidden)]

@@ -8,15 +8,13 @@ use bytes::{BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 
 use super::boxes::PutBox;
+use super::subsamples::{Layout, ProtectedRanges, subsamples};
 use super::{Fmp4Error, Fragment, entry, fragment, init};
-use crate::codec::{Codec, MediaKind, nal};
+use crate::codec::{Codec, MediaKind};
 use crate::frame::Frame;
 use crate::track::TrackConfig;
 
-const BLOCK: usize = 16;
-/// The start of each slice stays clear. It covers the slice header, which hardware decoders need
-/// before they decrypt.
-const CLEAR_SLICE_BYTES: usize = 64;
+pub(super) const BLOCK: usize = 16;
 /// `cbcs` video: one encrypted block, then nine clear ones.
 const PATTERN: (u8, u8) = (1, 9);
 const SENC_SUBSAMPLES: u32 = 2;
@@ -89,6 +87,19 @@ pub fn pssh(system: &[u8; 16], key: Option<&[u8; 16]>, data: &[u8]) -> Vec<u8> {
     w.into()
 }
 
+/// The system's own data in a `pssh` box.
+#[doc(hidden)]
+#[must_use]
+pub fn pssh_data(pssh: &[u8]) -> Option<&[u8]> {
+    let number = |at: usize| Some(u32::from_be_bytes(*pssh.get(at..)?.first_chunk()?) as usize);
+    let size_at = match pssh.get(8)? {
+        0 => 28,
+        _ => number(28)?.checked_mul(16)?.checked_add(32)?,
+    };
+    let size = number(size_at)?;
+    pssh[size_at + 4..].get(..size)
+}
+
 impl Encryption {
     /// Like [`super::init_section`], for encrypted fragments.
     ///
@@ -141,26 +152,46 @@ impl Encryption {
         config: &TrackConfig,
         (first_iv, names_key): (u64, bool),
     ) -> Result<Fragment, Fmp4Error> {
+        let protected = &mut ProtectedRanges::new(&config.codec, Layout::default());
+        self.next_fragment(sequence_number, frames, config, (first_iv, names_key), protected)
+    }
+
+    /// Like [`Self::fragment`], for one of a group whose earlier frames `protected` has seen.
+    #[doc(hidden)]
+    pub fn next_fragment(
+        &self,
+        sequence_number: u32,
+        frames: &[Frame],
+        config: &TrackConfig,
+        (first_iv, names_key): (u64, bool),
+        protected: &mut ProtectedRanges,
+    ) -> Result<Fragment, Fmp4Error> {
+        let kind = config.codec.kind();
+        if kind == MediaKind::Video && !supports(&config.codec) {
+            return Err(Fmp4Error::Encryption(config.codec.name()));
+        }
         let mut run = fragment::run(frames, config)?;
         let mut data = run.payloads.concat();
         let (mut rest, mut infos) = (data.as_mut_slice(), Vec::new());
         for (index, sample) in (0..).zip(&run.samples) {
             let bytes = rest.split_off_mut(..sample.size as usize).ok_or(Fmp4Error::TooLarge)?;
-            infos.push(self.encrypt(bytes, &config.codec, first_iv.wrapping_add(index))?);
+            let ranges = protected.of(bytes, self.scheme)?;
+            infos.push(self.encrypt(bytes, (kind, &ranges), first_iv.wrapping_add(index))?);
         }
         run.payloads = vec![data.into()];
-        let in_traf = self.sample_boxes(&infos, config.codec.kind(), run.moof_bytes());
+        let in_traf = self.sample_boxes(&infos, kind, run.moof_bytes());
         let pssh = if self.rotates && names_key { &self.pssh[..] } else { &[] };
         run.into_fragment(sequence_number, (&in_traf, pssh))
     }
 
     /// Encrypts a sample in place, and returns its entry in `senc`.
-    fn encrypt(&self, sample: &mut [u8], codec: &Codec, iv: u64) -> Result<Vec<u8>, Fmp4Error> {
-        let is_video = codec.kind() == MediaKind::Video;
-        let ranges = match is_video {
-            true => protected_ranges(sample, codec, self.scheme)?,
-            false => std::iter::once(0..sample.len()).collect(),
-        };
+    fn encrypt(
+        &self,
+        sample: &mut [u8],
+        (kind, ranges): (MediaKind, &[Range<usize>]),
+        iv: u64,
+    ) -> Result<Vec<u8>, Fmp4Error> {
+        let is_video = kind == MediaKind::Video;
         let mut info = Vec::new();
         match self.scheme {
             Scheme::Cenc => {
@@ -171,7 +202,7 @@ impl Encryption {
             }
             Scheme::Cbcs => {
                 let step = if is_video { usize::from(PATTERN.0 + PATTERN.1) } else { 1 };
-                for range in &ranges {
+                for range in ranges {
                     let mut cipher =
                         cbc::Encryptor::<Aes128>::new(&self.key.into(), &self.iv.into());
                     let (blocks, _) = sample[range.clone()].as_chunks_mut::<BLOCK>();
@@ -183,7 +214,7 @@ impl Encryption {
             }
         }
         if is_video {
-            let subsamples = subsamples(&ranges, sample.len());
+            let subsamples = subsamples(ranges, sample.len());
             info.put_u16(u16::try_from(subsamples.len()).map_err(|_| Fmp4Error::TooLarge)?);
             for (clear, protected) in subsamples {
                 info.put_u16(clear);
@@ -226,59 +257,5 @@ impl Encryption {
             });
         }
         w
-    }
-}
-
-/// The parts of a video sample to encrypt: its slices, without their starts.
-fn protected_ranges(
-    sample: &[u8],
-    codec: &Codec,
-    scheme: Scheme,
-) -> Result<Vec<Range<usize>>, Fmp4Error> {
-    let is_slice = |header: u8| match codec {
-        Codec::H264(_) => Ok((1..=5).contains(&(header & 0x1f))),
-        Codec::H265(_) => Ok(header >> 1 & 0x3f < 32),
-        _ => Err(Fmp4Error::Encryption(codec.name())),
-    };
-    let mut ranges = Vec::new();
-    for unit in nal::length_prefixed_ranges(sample, 4)? {
-        let size = unit.len().saturating_sub(CLEAR_SLICE_BYTES);
-        if size >= BLOCK && is_slice(sample[unit.start])? {
-            // CMAF wants whole blocks with `cenc`.
-            let size = if scheme == Scheme::Cenc { size - size % BLOCK } else { size };
-            ranges.push(unit.end - size..unit.end);
-        }
-    }
-    Ok(ranges)
-}
-
-/// Pairs of clear and protected byte counts that cover a sample of `size` bytes.
-fn subsamples(protected: &[Range<usize>], size: usize) -> Vec<(u16, u32)> {
-    let ends_clear = protected.last().is_none_or(|last| last.end < size);
-    let (mut pairs, mut at) = (Vec::new(), 0);
-    for range in protected.iter().cloned().chain(ends_clear.then_some(size..size)) {
-        let mut clear = range.start - at;
-        while clear > usize::from(u16::MAX) {
-            pairs.push((u16::MAX, 0));
-            clear -= usize::from(u16::MAX);
-        }
-        pairs.push((clear as u16, range.len() as u32));
-        at = range.end;
-    }
-    pairs
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn subsamples_cover_a_sample_whatever_is_clear() {
-        assert_eq!(subsamples(&[], 10), [(10, 0)]);
-        assert_eq!(subsamples(&[70..102, 200..300], 300), [(70, 32), (98, 100)]);
-        assert_eq!(
-            subsamples(&[70_000..70_016, 70_100..70_116], 70_120),
-            [(65_535, 0), (4_465, 16), (84, 16), (4, 0)]
-        );
     }
 }

@@ -20,6 +20,8 @@ mod movie_index;
 pub mod read;
 mod sample_table;
 mod samples;
+#[doc(hidden)]
+pub mod subsamples;
 #[cfg(test)]
 mod tests;
 

@@ -6,6 +6,7 @@ use headwater_media::Codec;
 use headwater_media::captions::Decoder;
 use headwater_media::codec::{Assembler, sei, time_code};
 use headwater_media::codec::h264::{AccessUnits, H264Config, ParameterSets};
+use headwater_media::codec::slice_headers::SliceHeaders;
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|data: &[u8]| {
@@ -19,6 +20,8 @@ fuzz_target!(|data: &[u8]| {
     while assembler.poll().is_some() {}
     if let Ok((config, _)) = H264Config::from_avcc(data) {
         let (codec, frame) = (Codec::H264(config.clone()), &data[data.len() / 2..]);
+        let length = SliceHeaders::of(&codec).and_then(|headers| headers.length(frame).ok());
+        assert!(length <= Some(frame.len()));
         std::hint::black_box(time_code::read(&codec, frame, 40_000));
         drop(Decoder::default().push((0, 0), sei::caption_data(&codec, frame)));
         assert_eq!(H264Config::from_avcc(&config.to_avcc()), Ok((config, 4)));

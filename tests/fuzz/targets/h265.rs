@@ -6,6 +6,7 @@ use headwater_media::Codec;
 use headwater_media::captions::Decoder;
 use headwater_media::codec::{Assembler, sei, time_code};
 use headwater_media::codec::h265::{AccessUnits, H265Config, ParameterSets};
+use headwater_media::codec::slice_headers::SliceHeaders;
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|data: &[u8]| {
@@ -20,6 +21,8 @@ fuzz_target!(|data: &[u8]| {
     if let Ok((config, _)) = H265Config::from_hvcc(data) {
         drop(config.codecs_string());
         let (codec, frame) = (Codec::H265(config.clone()), &data[data.len() / 2..]);
+        let length = SliceHeaders::of(&codec).and_then(|headers| headers.length(frame).ok());
+        assert!(length <= Some(frame.len()));
         std::hint::black_box(time_code::read(&codec, frame, 40_000));
         drop(Decoder::default().push((0, 0), sei::caption_data(&codec, frame)));
         assert_eq!(H265Config::from_hvcc(&config.to_hvcc()), Ok((config, 4)));

@@ -1,6 +1,7 @@
 //! H.264 headers (ITU-T H.264, ISO/IEC 14496-15).
 
 mod access_units;
+mod header_syntax;
 mod sets;
 mod slice;
 mod sps;
@@ -8,6 +9,7 @@ mod sps;
 mod tests;
 mod vui;
 
+pub(crate) use self::header_syntax::HeaderSyntax;
 pub(crate) use self::vui::TimingLayout;
 pub use access_units::{AccessUnits, has_first_slice, is_keyframe};
 pub use sets::ParameterSets;

@@ -56,6 +56,8 @@ pub(super) struct NumberingFormat {
     pub(super) order_type: u32,
     /// Bits of `pic_order_cnt_lsb`.
     pub(super) order_bits: u32,
+    /// Whether slices have `delta_pic_order_cnt`.
+    pub(super) has_order_deltas: bool,
 }
 
 impl Sps {
@@ -85,7 +87,7 @@ impl Sps {
         let id = r.ue_byte("seq_parameter_set_id", 31)?;
         let format = Format::parse(&mut r, profile)?;
         let frame_bits = r.ue_max("log2_max_frame_num_minus4", 12)? + 4;
-        let (order_type, order_bits) = picture_order_count(&mut r)?;
+        let (order_type, order_bits, has_order_deltas) = picture_order_count(&mut r)?;
         r.ue_max("max_num_ref_frames", 16)?;
         r.skip(1)?; // gaps_in_frame_num_value_allowed_flag
         let size = FrameSize::parse(&mut r, &format)?;
@@ -126,6 +128,7 @@ impl Sps {
                 frame_bits,
                 order_type,
                 order_bits,
+                has_order_deltas,
             },
             vui,
         ))
@@ -179,22 +182,22 @@ fn skip_scaling_list(r: &mut BitReader<'_>, size: usize) -> Result<(), CodecErro
     Ok(())
 }
 
-/// Reads the picture order count fields; returns `pic_order_cnt_type` and the width of
-/// `pic_order_cnt_lsb`.
-fn picture_order_count(r: &mut BitReader<'_>) -> Result<(u32, u32), CodecError> {
+/// Reads the picture order count fields; returns `pic_order_cnt_type`, the width of
+/// `pic_order_cnt_lsb`, and whether slices have deltas instead.
+fn picture_order_count(r: &mut BitReader<'_>) -> Result<(u32, u32, bool), CodecError> {
     let order_type = r.ue_max("pic_order_cnt_type", 2)?;
-    let mut order_bits = 0;
+    let (mut order_bits, mut has_deltas) = (0, false);
     match order_type {
         0 => order_bits = r.ue_max("log2_max_pic_order_cnt_lsb_minus4", 12)? + 4,
         1 => {
-            r.skip(1)?;
+            has_deltas = !r.flag()?;
             r.skip_codes(2)?;
             let cycle = r.ue_max("num_ref_frames_in_pic_order_cnt_cycle", 255)?;
             r.skip_codes(cycle)?;
         }
         _ => {}
     }
-    Ok((order_type, order_bits))
+    Ok((order_type, order_bits, has_deltas))
 }
 
 struct FrameSize {

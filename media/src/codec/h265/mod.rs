@@ -1,12 +1,16 @@
 //! H.265 headers (ITU-T H.265, ISO/IEC 14496-15).
 
 mod access_units;
+mod header_syntax;
+mod pps;
+mod reference_sets;
 mod sets;
 mod sps;
 #[cfg(test)]
 mod tests;
 
 pub use access_units::{AccessUnits, has_first_slice, is_keyframe};
+pub(crate) use header_syntax::HeaderSyntax;
 pub use sets::ParameterSets;
 pub use sps::Sps;
 

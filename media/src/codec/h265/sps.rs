@@ -1,6 +1,7 @@
 //! The H.265 sequence parameter set (ITU-T H.265 §7.3.2.2), without its extensions, and the timing
 //! of a VPS.
 
+use super::reference_sets::ReferenceSet;
 use crate::codec::aspect::{self, PixelAspect};
 use crate::codec::bits::BitReader;
 use crate::codec::nal::{PARAMETER_SET_BYTES_MAX, unescape};
@@ -42,6 +43,7 @@ pub struct Sps {
 }
 
 /// The SPS fields needed to read a slice header's picture order count.
+#[derive(Debug)]
 pub(super) struct NumberingFormat {
     /// `separate_colour_plane_flag`.
     pub(super) separate_planes: bool,
@@ -50,11 +52,23 @@ pub(super) struct NumberingFormat {
 }
 
 /// The SPS fields that [`Sps`] has no room for.
+#[derive(Debug)]
 pub(super) struct Details {
     pub(super) numbering: NumberingFormat,
     pub(super) colors: Colors,
     /// `sps_max_num_reorder_pics` of the highest sub-layer.
     pub(super) reorder_frames: u32,
+    /// `PicSizeInCtbsY`.
+    pub(super) tree_blocks: u32,
+    /// Whether `ChromaArrayType` is not 0.
+    pub(super) has_chroma: bool,
+    /// `sample_adaptive_offset_enabled_flag`.
+    pub(super) has_adaptive_offset: bool,
+    pub(super) short_term: Vec<ReferenceSet>,
+    /// If slices may have long-term references: whether each of those listed here is used.
+    pub(super) long_term: Option<Vec<bool>>,
+    /// `sps_temporal_mvp_enabled_flag`.
+    pub(super) predicts_motion: bool,
 }
 
 impl Sps {
@@ -78,7 +92,7 @@ impl Sps {
         let id = r.ue_byte("sps_seq_parameter_set_id", 15)?;
         let chroma_format = r.ue_byte("chroma_format_idc", 3)?;
         let separate_planes = chroma_format == 3 && r.flag()?;
-        let resolution = resolution(&mut r, chroma_format)?;
+        let (coded, resolution) = resolution(&mut r, chroma_format)?;
         let bit_depth_luma = 8 + r.ue_byte("bit_depth_luma_minus8", 8)?;
         let bit_depth_chroma = 8 + r.ue_byte("bit_depth_chroma_minus8", 8)?;
         let order_bits = r.ue_max("log2_max_pic_order_cnt_lsb_minus4", 12)? + 4;
@@ -86,23 +100,22 @@ impl Sps {
         r.skip_codes(if each { 3 * u32::from(layers) - 2 } else { 1 })?;
         let reorder_frames = r.ue()?;
         r.ue()?; // sps_max_latency_increase_plus1
-        r.skip_codes(6)?; // block sizes and transform depths
+        let tree_side = 8 << r.ue()?.saturating_add(r.ue()?).min(3);
+        r.skip_codes(4)?; // transform sizes and depths
         if r.flag()? && r.flag()? {
             skip_scaling_lists(&mut r)?;
         }
-        r.skip(2)?; // amp_enabled_flag, sample_adaptive_offset_enabled_flag
+        r.skip(1)?; // amp_enabled_flag
+        let has_adaptive_offset = r.flag()?;
         if r.flag()? {
             r.skip(8)?; // PCM bit depths
             r.skip_codes(2)?;
             r.skip(1)?;
         }
-        skip_reference_sets(&mut r)?;
-        if r.flag()? {
-            for _ in 0..r.ue_max("num_long_term_ref_pics_sps", 32)? {
-                r.skip(order_bits as usize + 1)?;
-            }
-        }
-        r.skip(2)?; // sps_temporal_mvp_enabled_flag, strong_intra_smoothing_enabled_flag
+        let short_term = ReferenceSet::parse_all(&mut r)?;
+        let long_term = r.flag()?.then(|| long_term_references(&mut r, order_bits)).transpose()?;
+        let predicts_motion = r.flag()?;
+        r.skip(1)?; // strong_intra_smoothing_enabled_flag
         // The VUI is last, so a truncated one does not affect the other fields.
         let vui = if r.flag()? { Vui::parse(&mut r) } else { Vui::default() };
         let sps = Self {
@@ -119,9 +132,24 @@ impl Sps {
             range: VideoRange::of(vui.colors.transfer.unwrap_or_default().into()),
             frame_rate: vui.frame_rate,
         };
-        let numbering = NumberingFormat { separate_planes, order_bits };
-        Ok((sps, Details { numbering, colors: vui.colors, reorder_frames }))
+        let details = Details {
+            numbering: NumberingFormat { separate_planes, order_bits },
+            colors: vui.colors,
+            reorder_frames,
+            tree_blocks: coded.width.div_ceil(tree_side) * coded.height.div_ceil(tree_side),
+            has_chroma: chroma_format != 0 && !separate_planes,
+            has_adaptive_offset,
+            short_term,
+            long_term,
+            predicts_motion,
+        };
+        Ok((sps, details))
     }
+}
+
+fn long_term_references(r: &mut BitReader<'_>, order_bits: u32) -> Result<Vec<bool>, CodecError> {
+    let count = r.ue_max("num_long_term_ref_pics_sps", 32)?;
+    (0..count).map(|_| r.skip(order_bits as usize).and_then(|()| r.flag())).collect()
 }
 
 /// A parameter set of `kind` without emulation prevention bytes.
@@ -155,9 +183,14 @@ fn profile_tier_level(r: &mut BitReader<'_>, layers: u8) -> Result<[u8; 12], Cod
     Ok(general)
 }
 
-fn resolution(r: &mut BitReader<'_>, chroma_format: u8) -> Result<Resolution, CodecError> {
+/// Before and after the conformance window.
+fn resolution(
+    r: &mut BitReader<'_>,
+    chroma_format: u8,
+) -> Result<(Resolution, Resolution), CodecError> {
     let mut width = r.ue_max("pic_width_in_luma_samples", SIDE_MAX)?;
     let mut height = r.ue_max("pic_height_in_luma_samples", SIDE_MAX)?;
+    let coded = Resolution { width, height };
     let samples = u64::from(width) * u64::from(height);
     if samples == 0 || samples > LUMA_SAMPLES_MAX {
         return Err(CodecError::Invalid { what: "luma samples per frame", value: samples });
@@ -177,11 +210,11 @@ fn resolution(r: &mut BitReader<'_>, chroma_format: u8) -> Result<Resolution, Co
         width = crop(unit_x, width)?;
         height = crop(unit_y, height)?;
     }
-    Ok(Resolution { width, height })
+    Ok((coded, Resolution { width, height }))
 }
 
 /// `scaling_list_data` (§7.3.4).
-fn skip_scaling_lists(r: &mut BitReader<'_>) -> Result<(), CodecError> {
+pub(super) fn skip_scaling_lists(r: &mut BitReader<'_>) -> Result<(), CodecError> {
     for size in 0..4u32 {
         for _ in 0..if size == 3 { 2 } else { 6 } {
             if !r.flag()? {
@@ -193,38 +226,6 @@ fn skip_scaling_lists(r: &mut BitReader<'_>) -> Result<(), CodecError> {
             }
             r.skip_codes((1u32 << (4 + 2 * size)).min(64))?;
         }
-    }
-    Ok(())
-}
-
-/// Skips the short-term reference picture sets (§7.3.7).
-fn skip_reference_sets(r: &mut BitReader<'_>) -> Result<(), CodecError> {
-    const REFERENCES_MAX: u32 = 16;
-    let count = r.ue_max("num_short_term_ref_pic_sets", 64)?;
-    let mut previous = 0;
-    for index in 0..count {
-        let predicted = index > 0 && r.flag()?;
-        if predicted {
-            r.skip(1)?; // delta_rps_sign
-            r.ue()?;
-            let mut references = 0;
-            for _ in 0..=previous {
-                // used_by_curr_pic_flag, else use_delta_flag: either adds one reference.
-                if r.flag()? || r.flag()? {
-                    references += 1;
-                }
-            }
-            previous = references;
-        } else {
-            let negative = r.ue_max("num_negative_pics", REFERENCES_MAX)?;
-            let positive = r.ue_max("num_positive_pics", REFERENCES_MAX)?;
-            previous = negative + positive;
-            for _ in 0..previous {
-                r.ue()?;
-                r.skip(1)?;
-            }
-        }
-        check_max("size of a reference picture set", previous as usize, REFERENCES_MAX as usize)?;
     }
     Ok(())
 }
