@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::scte35::{Cue, CueKind};
 use crate::time::WallTime;
 
 /// A break without a duration or an end counts as over after this long.
@@ -28,6 +29,12 @@ pub struct AdBreak {
     pub cue_in: Vec<u8>,
     /// What plays instead of the stream.
     pub ads: Vec<Ad>,
+    /// Whether playlists had already ended it by its announced duration when a cue did.
+    #[doc(hidden)]
+    pub has_returned: bool,
+    /// Where the cluster has its ads, if they are stored apart from it.
+    #[doc(hidden)]
+    pub pod: Option<String>,
 }
 
 /// One ad of a break.
@@ -57,8 +64,31 @@ impl AdBreak {
     /// When it ends, as far as is known.
     #[must_use]
     pub fn end(&self) -> WallTime {
-        let length = self.duration.or(self.planned).unwrap_or(OPEN_BREAK_MAX.as_micros() as i64);
-        WallTime(self.start).plus_micros(length)
+        WallTime(self.start).plus_micros(self.duration.unwrap_or(self.planned_or_longest()))
+    }
+
+    /// After how many microseconds it ends unless a cue ends it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn planned_or_longest(&self) -> i64 {
+        self.planned.unwrap_or(OPEN_BREAK_MAX.as_micros() as i64)
+    }
+
+    /// Its duration in playlists, whose closing tag must not change once it is out.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn marked_duration(&self) -> i64 {
+        self.duration.filter(|_| !self.has_returned).unwrap_or(self.planned_or_longest())
+    }
+
+    /// The section of that tag. A break that returns by itself gets one made for it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn marked_cue_in(&self) -> Vec<u8> {
+        match self.duration {
+            Some(_) if !self.has_returned => self.cue_in.clone(),
+            _ => Cue::immediate(self.event, CueKind::In).section.into(),
+        }
     }
 
     /// Whether `time` is within it.

@@ -69,6 +69,21 @@ impl From<CodecError> for CueError {
 /// # Errors
 /// The section is damaged or encrypted.
 pub fn parse(bytes: &[u8]) -> Result<Vec<Cue>, CueError> {
+    Ok(parse_with_types(bytes)?.into_iter().map(|(cue, _)| cue).collect())
+}
+
+/// The segmentation type that begins what `event` in `section` begins or ends, such as an ad or a
+/// placement opportunity. `None` for a `splice_insert`.
+#[doc(hidden)]
+#[must_use]
+pub fn start_type(section: &[u8], event: u32) -> Option<u8> {
+    parse_with_types(section).ok()?.into_iter().find(|(cue, _)| cue.event == event)?.1
+}
+
+/// An event's id, what it does, and its [`start_type`].
+type Event = (u32, CueKind, Option<u8>);
+
+fn parse_with_types(bytes: &[u8]) -> Result<Vec<(Cue, Option<u8>)>, CueError> {
     let [TABLE_ID, high, low, ..] = *bytes else { return Err(CueError::Damaged) };
     let section = bytes.get(..3 + usize::from(u16::from_be_bytes([high & 0x0f, low])));
     let section = section.filter(|it| CRC.checksum(it) == 0).ok_or(CueError::Damaged)?;
@@ -82,7 +97,9 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<Cue>, CueError> {
     // The control word, the tier, and a command length that old encoders leave unset.
     bits.bits(32)?;
     let (pts, events) = match bits.byte(8)? {
-        SPLICE_INSERT => splice_insert(&mut bits).map(|(pts, event)| (pts, vec![event]))?,
+        SPLICE_INSERT => {
+            splice_insert(&mut bits).map(|(pts, (event, kind))| (pts, vec![(event, kind, None)]))?
+        }
         TIME_SIGNAL => {
             let pts = splice_time(&mut bits)?;
             let length = bits.bits(16)? as usize;
@@ -96,7 +113,7 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<Cue>, CueError> {
         (pts.map(|pts| (pts + adjustment) & TIME_MASK), Bytes::copy_from_slice(section));
     Ok(events
         .into_iter()
-        .map(|(event, kind)| Cue { event, kind, pts, section: section.clone() })
+        .map(|(event, kind, start)| (Cue { event, kind, pts, section: section.clone() }, start))
         .collect())
 }
 
@@ -136,7 +153,7 @@ fn splice_insert(bits: &mut BitReader<'_>) -> Result<(Option<u64>, (u32, CueKind
     Ok((pts, (event, if is_out { CueKind::Out(length) } else { CueKind::In })))
 }
 
-fn segmentations(mut descriptors: &[u8]) -> Result<Vec<(u32, CueKind)>, CueError> {
+fn segmentations(mut descriptors: &[u8]) -> Result<Vec<Event>, CueError> {
     let mut events = Vec::new();
     while let [tag, length, rest @ ..] = descriptors {
         let (body, rest) =
@@ -146,15 +163,20 @@ fn segmentations(mut descriptors: &[u8]) -> Result<Vec<(u32, CueKind)>, CueError
             events.extend(segmentation(&mut BitReader::new(body, WHAT))?);
         }
     }
+    // They take effect together: ends first, and then a break before the ads within it.
+    events.sort_by_key(|(_, kind, start)| match kind {
+        CueKind::Out(_) => 1 + u8::from(matches!(start, Some(0x30 | 0x32))),
+        CueKind::In | CueKind::Cancel => 0,
+    });
     Ok(events)
 }
 
-fn segmentation(bits: &mut BitReader<'_>) -> Result<Option<(u32, CueKind)>, CodecError> {
+fn segmentation(bits: &mut BitReader<'_>) -> Result<Option<Event>, CodecError> {
     let skip_bytes =
         |bits: &mut BitReader<'_>, count: u32| (0..count).try_for_each(|_| bits.bits(8).map(drop));
     let event = bits.bits(32)?;
     if bits.byte(8)? & 0x80 != 0 {
-        return Ok(Some((event, CueKind::Cancel)));
+        return Ok(Some((event, CueKind::Cancel, None)));
     }
     let flags = bits.byte(8)?;
     if flags & 0x80 == 0 {
@@ -165,8 +187,10 @@ fn segmentation(bits: &mut BitReader<'_>) -> Result<Option<(u32, CueKind)>, Code
     let upid_bytes = bits.bits(16)? & 0xff;
     skip_bytes(bits, upid_bytes)?;
     Ok(match bits.byte(8)? {
-        kind if BREAK_STARTS.contains(&kind) => Some((event, CueKind::Out(length))),
-        kind if BREAK_STARTS.contains(&kind.wrapping_sub(1)) => Some((event, CueKind::In)),
+        kind if BREAK_STARTS.contains(&kind) => Some((event, CueKind::Out(length), Some(kind))),
+        kind if BREAK_STARTS.contains(&kind.wrapping_sub(1)) => {
+            Some((event, CueKind::In, Some(kind - 1)))
+        }
         _ => None,
     })
 }
