@@ -19,7 +19,7 @@ use crate::timeline::{Selection, Slot, Timeline};
 const GAPS_MAX: u64 = 1_000;
 
 /// The most that these parts of a media playlist take.
-const HEADER_BYTES: u64 = 512;
+const HEADER_BYTES: u64 = 832;
 const SEGMENT_BYTES: u64 = 134;
 const MAP_BYTES: u64 = 100;
 const FILLER_BYTES: u64 = 70;

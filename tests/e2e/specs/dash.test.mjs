@@ -5,6 +5,8 @@ import { after, before, test } from 'node:test';
 import { publishRtmp } from '../lib/encoders.mjs';
 import { useFixture } from '../lib/fixture.mjs';
 import { openPlayer, servePlayers } from '../lib/players.mjs';
+import { Program } from '../lib/processes.mjs';
+import { downloadText } from '../lib/services.mjs';
 import { formatStart, summary } from '../lib/starts.mjs';
 import { until } from '../lib/wait.mjs';
 
@@ -76,4 +78,31 @@ test('DASH players start with a token, and continue when the publisher returns w
       await page.context().close();
     }),
   );
+});
+
+test('DASH players go on when a publisher has caught up with its backlog, and the start time stays', async () => {
+  const stream = 'live/backlog';
+  // The first 9 s are sent in 6 s.
+  const pace = `setpts='max(T/1.5,T-3)/TB',realtime,setpts=N/30/TB`;
+  const args = `-nostdin -f lavfi -i testsrc2=s=320x180:r=30,settb=1/90000,${pace} -f lavfi -i sine=r=48000 -r 30 -g 60 -c:v libx264
+    -preset ultrafast -tune zerolatency -c:a aac -f flv rtmp://127.0.0.1:${fixture.node.ports.rtmp}/${stream}`;
+  const pages = await Promise.all(PLAYERS.map((player) => openPlayer(fixture.browser, players, player)));
+  fixture.keep(new Program('dash-backlog', 'ffmpeg', args.split(/\s+/)));
+  const url = `${fixture.node.url}/dash/${stream}/manifest.mpd?token=${token({ play: [stream] })}`;
+  const [startTime] = /availabilityStartTime=".*?"/.exec(await until('a manifest', () => downloadText(url)));
+  await Promise.all(
+    pages.map(async (page, at) => {
+      await page.evaluate((given) => window.play(...given), [PLAYERS[at], url]);
+      await until(
+        `${PLAYERS[at]} has passed the backlog`,
+        () => page.evaluate(() => window.report().time > 12),
+        60_000,
+      );
+      await assertPlays(page, PLAYERS[at], '320x180');
+      console.log(formatStart(PLAYERS[at], 'backlog', summary(await page.evaluate(() => window.report())), 0));
+      await page.context().close();
+    }),
+  );
+  const manifest = await downloadText(url);
+  assert.ok(manifest.includes(startTime), manifest);
 });

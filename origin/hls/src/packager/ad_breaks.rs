@@ -1,5 +1,7 @@
-//! Announces ad breaks: as date ranges and interstitials in playlists, and as events in manifests.
+//! Announces ad breaks: as interstitials in playlists, and as events in manifests. The marks for stitchers
+//! are in `splices`.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::ops::Range;
 
@@ -10,44 +12,22 @@ use serde_json::json;
 
 use super::playlist::Seconds;
 
-/// Writes the date ranges of the breaks that end after `first`, the playlist's first date. A range's
-/// attributes must never change, so its end is a second tag.
-pub(super) fn write_date_ranges(out: &mut String, breaks: &[AdBreak], first: WallTime) {
-    let hex = |bytes: &[u8]| {
-        bytes.iter().fold("0x".to_owned(), |text, byte| text + &format!("{byte:02X}"))
-    };
+/// Writes the interstitials of the breaks that end after `first`, the playlist's first date. They are
+/// announced ahead, so that players load their ads in time.
+pub(super) fn write_interstitials(out: &mut String, breaks: &[AdBreak], first: WallTime) {
     for one in breaks.iter().filter(|it| it.end() >= first) {
         let (id, date) = (one.id(), WallTime(one.start).to_rfc3339_micros());
-        let tag = |kind: &str| format!("#EXT-X-DATERANGE:ID=\"{kind}-{id}\",START-DATE=\"{date}\"");
-        let planned = |name: &str| {
-            one.planned.map(|it| format!(",{name}={}", Seconds(it))).unwrap_or_default()
-        };
-        let _ = writeln!(
-            out,
-            "{}{},SCTE35-OUT={}",
-            tag("splice"),
-            planned("PLANNED-DURATION"),
-            hex(&one.cue_out)
-        );
-        if let Some(duration) = one.duration {
-            let _ = writeln!(
-                out,
-                "{},DURATION={},SCTE35-IN={}",
-                tag("splice"),
-                Seconds(duration),
-                hex(&one.cue_in)
-            );
-        }
+        let limit = one.planned.map(|planned| format!(",X-PLAYOUT-LIMIT={}", Seconds(planned)));
         let ads = one.ads.iter().filter(|ad| ad.hls.is_some());
         let length: u64 = ads.map(|ad| ad.duration_ms).sum();
         if length > 0 {
             // Without X-RESUME-OFFSET, players resume as far on as the ads took: at the live edge.
             let _ = writeln!(
                 out,
-                "{},CLASS=\"com.apple.hls.interstitial\",DURATION={}{},X-ASSET-LIST=\"../breaks/{id}.json\"",
-                tag("ads"),
+                "#EXT-X-DATERANGE:ID=\"ads-{id}\",START-DATE=\"{date}\",CLASS=\"com.apple.hls.interstitial\",\
+                 DURATION={}{},X-ASSET-LIST=\"../breaks/{id}.json\"",
                 Seconds(length as i64 * 1_000),
-                planned("X-PLAYOUT-LIMIT"),
+                limit.unwrap_or_default(),
             );
         }
     }
@@ -63,26 +43,30 @@ pub(crate) fn asset_list(one: &AdBreak) -> String {
 
 /// Writes the cues within a period (SCTE 214-1), whose `dates` are in microseconds since 1970.
 pub(super) fn write_events(out: &mut String, breaks: &[AdBreak], dates: Range<i64>) {
-    let mut events = String::new();
+    // In order of time. A section that begins or ends several breaks is one event, as long as the longest.
+    let mut cues = BTreeMap::new();
     for one in breaks {
-        let end = one.duration.map(|duration| (one.start + duration, None, &one.cue_in));
-        for (date, duration, section) in
-            [(one.start, one.planned, &one.cue_out)].into_iter().chain(end)
-        {
-            if !dates.contains(&date) {
-                continue;
-            }
-            let duration = duration.map(|it| format!(" duration=\"{it}\"")).unwrap_or_default();
-            // An encoder may use one event id for all its breaks.
-            let id = (date / 1_000) as u32;
-            let _ = writeln!(
-                events,
-                "      <Event id=\"{id}\" presentationTime=\"{}\"{duration}><Signal \
-                 xmlns=\"http://www.scte.org/schemas/35/2016\"><Binary>{}</Binary></Signal></Event>",
-                date - dates.start,
-                BASE64_STANDARD.encode(section),
-            );
+        let planned = cues.entry((one.start, &one.cue_out)).or_default();
+        *planned = one.planned.max(*planned);
+        if let Some(duration) = one.duration {
+            cues.entry((one.start + duration, &one.cue_in)).or_default();
         }
+    }
+    let mut events = String::new();
+    for ((date, section), duration) in
+        cues.into_iter().filter(|((date, _), _)| dates.contains(date))
+    {
+        let duration = duration.map(|it| format!(" duration=\"{it}\"")).unwrap_or_default();
+        // An encoder may use one event id for all its breaks, and two sections may share a date.
+        let checksum = u32::from_be_bytes(section.last_chunk().copied().unwrap_or_default());
+        let id = (date / 1_000) as u32 ^ checksum;
+        let _ = writeln!(
+            events,
+            "      <Event id=\"{id}\" presentationTime=\"{}\"{duration}><Signal \
+             xmlns=\"http://www.scte.org/schemas/35/2016\"><Binary>{}</Binary></Signal></Event>",
+            date - dates.start,
+            BASE64_STANDARD.encode(section),
+        );
     }
     if !events.is_empty() {
         let scheme = "urn:scte:scte35:2014:xml+bin";

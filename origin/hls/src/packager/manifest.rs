@@ -1,7 +1,6 @@
 //! Renders the low-latency DASH manifest (ISO/IEC 23009-1) over the segments that HLS lists.
 //!
-//! Its timeline is the media's own. Every value comes from a name, a number or a codec string, so
-//! nothing needs escaping.
+//! Every value comes from a name, a number or a codec string, so nothing needs escaping.
 
 use std::fmt::Write as _;
 
@@ -26,8 +25,6 @@ pub(crate) const PROMISED_MICROS: i64 = 3_500_000;
 /// The latency to ask for: an update, its delays, and a few parts.
 const LATENCY_MICROS: i64 = 2_400_000;
 const LATENCY_PARTS: i64 = 3;
-/// `availabilityStartTime` follows the publisher's clock drift in steps of this size.
-const DRIFT_STEP_MICROS: i64 = 100_000;
 /// Above the ids of all sets of video and audio.
 const FIRST_TEXT_SET: usize = 100;
 
@@ -58,17 +55,10 @@ pub(crate) fn render(
     request: &Request<'_>,
 ) -> Option<String> {
     let snapshots: Vec<_> = renditions.iter().map(|(_, snapshot)| *snapshot).collect();
-    let periods = known.split(&snapshots);
-    let newest = || {
-        periods
-            .last()
-            .into_iter()
-            .flat_map(|period| period.segments.iter().filter_map(|it| it.last()))
-    };
-    let leader = newest().next()?;
-    let exact_zero = leader.wall.0 - leader.start()?.micros();
-    let zero = WallTime(exact_zero - exact_zero.rem_euclid(DRIFT_STEP_MICROS)).to_rfc3339_millis();
-    let edge = newest().filter_map(|it| Some(it.start()?.micros() + it.micros())).max()?;
+    let (zero, periods) = known.split(&snapshots)?;
+    let (zero, live) = (zero.to_rfc3339_millis(), periods.last()?);
+    let newest = live.segments.iter().filter_map(|segments| segments.last());
+    let edge = newest.filter_map(|it| Some(it.start()?.micros() + it.micros())).max()? + live.shift;
     let target = snapshots.iter().filter_map(|it| it.target_duration_s).max()?;
     let part = snapshots.iter().map(|it| it.part_target_micros()).max()?;
     let latency = LATENCY_MICROS + LATENCY_PARTS * part;
@@ -96,29 +86,32 @@ pub(crate) fn render(
     }
     let _ = writeln!(
         out,
-        "  <ServiceDescription id=\"0\">\n    <Latency target=\"{}\"/>\n    \
+        "  <ServiceDescription id=\"0\">\n    <Latency target=\"{}\" referenceId=\"0\"/>\n    \
          <PlaybackRate min=\"0.96\" max=\"1.04\"/>\n  </ServiceDescription>",
         latency / 1_000
     );
-    let date_of = |period: &Period<'_>| exact_zero + period.start - request.display_offset;
+    let date_of = |period: &Period<'_>| period.date.0 - request.display_offset;
+    // Otherwise dash.js asks a third party for the time.
+    let timing =
+        format!("<UTCTiming schemeIdUri=\"urn:mpeg:dash:utc:direct:2014\" value=\"{now}\"/>");
     let protection = request.key.map(Key::manifest_elements).unwrap_or_default();
     for (at, period) in periods.iter().enumerate() {
         let end = periods.get(at + 1).map(date_of);
-        let _ =
-            writeln!(out, "  <Period id=\"{}\" start=\"{}\">", period.id, period_of(period.start));
+        let _ = writeln!(
+            out,
+            "  <Period id=\"{}\" start=\"{}\">",
+            period.id,
+            period_of(period.start + period.shift)
+        );
         write_events(&mut out, request.ad_breaks, date_of(period)..end.unwrap_or(i64::MAX));
         let all = representations((period, end.is_none()), renditions, ladder);
-        write_sets(&mut out, period, &all, (&protection, &request.captions.channels));
+        write_sets(&mut out, period, &all, (&protection, &timing, &request.captions.channels));
         if let Some(carrier) = all.first() {
             write_subtitles(&mut out, carrier, &request.captions.languages, period.start);
         }
         out.push_str("  </Period>\n");
     }
-    // Otherwise dash.js asks a third party for the time.
-    let _ = writeln!(
-        out,
-        "  <UTCTiming schemeIdUri=\"urn:mpeg:dash:utc:direct:2014\" value=\"{now}\"/>\n</MPD>"
-    );
+    let _ = writeln!(out, "  {timing}\n</MPD>");
     Some(out)
 }
 
@@ -206,7 +199,7 @@ fn write_sets(
     out: &mut String,
     period: &Period<'_>,
     all: &[Representation<'_>],
-    (protection, channels): (&str, &[Channel]),
+    (protection, timing, channels): (&str, &str, &[Channel]),
 ) {
     let (audio, video): (Vec<_>, Vec<_>) =
         all.iter().partition(|it| it.entry.codec.audio().is_some());
@@ -242,6 +235,7 @@ fn write_sets(
                 "      <InbandEventStream schemeIdUri=\"{scheme}\" value=\"{value}\"/>"
             );
         }
+        write_reference_time(out, period, set[0], timing);
         if kind == "video" {
             write_channels(out, channels);
         }
@@ -253,6 +247,25 @@ fn write_sets(
         }
         out.push_str("    </AdaptationSet>\n");
     }
+}
+
+/// Dates the period's start, from which players measure their latency. The element repeats the manifest's
+/// `timing`.
+fn write_reference_time(
+    out: &mut String,
+    period: &Period<'_>,
+    of: &Representation<'_>,
+    timing: &str,
+) {
+    let Some(first) = of.segments.first() else { return };
+    let time = MediaTime::new(period.start, ClockRate::MICROS).to_rate(first.init.config.rate);
+    let _ = writeln!(
+        out,
+        "      <ProducerReferenceTime id=\"0\" type=\"encoder\" wallClockTime=\"{}\" \
+         presentationTime=\"{}\">{timing}</ProducerReferenceTime>",
+        period.date.to_rfc3339_millis(),
+        time.ticks(),
+    );
 }
 
 /// Declares closed captions (SCTE 214-1 §7.2).

@@ -19,6 +19,7 @@ mod rendition;
 mod rope;
 mod segment;
 pub mod snapshot;
+mod splices;
 mod stream;
 pub(crate) mod subtitles;
 #[cfg(test)]

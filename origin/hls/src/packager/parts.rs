@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use headwater_media::event::Event;
+use headwater_media::fmp4::subsamples::{Layout, ProtectedRanges};
 use headwater_media::fmp4::{Fmp4Error, cenc, decode_time, emsg, fragment};
 pub use headwater_media::handover::frames_in_parts;
 use headwater_media::{Frame, Group, GroupHeader, GroupSeq, Item, MediaDuration, PartCount};
@@ -74,7 +75,7 @@ pub fn sequence_number(group: GroupSeq, part: u32) -> u32 {
 #[derive(Debug, Default)]
 pub struct Cutter {
     open: Option<Open>,
-    key: Option<(Arc<Key>, u64)>,
+    key: Option<(Arc<Key>, u64, Layout)>,
 }
 
 #[derive(Debug)]
@@ -85,14 +86,14 @@ struct Open {
     cut: u32,
     pending: Vec<Frame>,
     count: PartCount,
-    /// The key, and the first frame's initialisation vector.
-    key: Option<(Arc<Key>, u64)>,
+    /// The key, the first frame's initialisation vector, and what to encrypt.
+    key: Option<(Arc<Key>, u64, ProtectedRanges)>,
 }
 
 impl Cutter {
     /// Encrypts the next group.
-    pub(super) fn encrypt(&mut self, key: Arc<Key>, first_iv: u64) {
-        self.key = Some((key, first_iv));
+    pub(super) fn encrypt(&mut self, key: Arc<Key>, first_iv: u64, layout: Layout) {
+        self.key = Some((key, first_iv, layout));
     }
 
     /// Processes the track's next item and emits the resulting events.
@@ -102,7 +103,9 @@ impl Cutter {
                 let (header, group) = (group.header(), Arc::clone(group));
                 emit(Cut::Begin(header.clone()));
                 let (pending, count) = (Vec::new(), PartCount::default());
-                let key = self.key.take();
+                let key = self.key.take().map(|(key, first_iv, layout)| {
+                    (key, first_iv, ProtectedRanges::new(&header.config.codec, layout))
+                });
                 // The window reports such a codec.
                 let is_usable = key.is_none() || cenc::supports(&header.config.codec);
                 self.open =
@@ -166,12 +169,12 @@ impl Open {
         let frames = u32::try_from(self.pending.len()).unwrap_or(u32::MAX);
         let config = &self.group.header().config;
         let sequence = sequence_number(self.group.seq(), self.next_part);
-        let muxed = match &self.key {
-            Some((key, first_iv)) => {
+        let muxed = match &mut self.key {
+            Some((key, first_iv, protected)) => {
                 // A player may start at any independent part, and must learn the key there.
                 let names_key = self.next_part == 0 || first.keyframe;
                 let position = (first_iv.wrapping_add(self.cut.into()), names_key);
-                key.encryption.fragment(sequence, &self.pending, config, position)
+                key.encryption.next_fragment(sequence, &self.pending, config, position, protected)
             }
             None => fragment(sequence, &self.pending, config),
         };

@@ -7,9 +7,10 @@ use std::sync::Arc;
 
 use headwater_media::AdBreak;
 
-use super::ad_breaks::write_date_ranges;
-use super::protection::Keys;
+use super::ad_breaks::write_interstitials;
+use super::protection::{Keys, tags_for_shaka};
 use super::snapshot::{Segment, Snapshot};
+use super::splices::Splices;
 
 /// The first line of every playlist.
 pub const FIRST_LINE: &str = "#EXTM3U\n";
@@ -101,20 +102,23 @@ pub fn render_with_siblings(
     skip: Option<usize>,
     siblings: &Siblings,
 ) -> Option<String> {
-    render_with_keys(snapshot, skip, siblings, &Keys::default())
+    render_with_keys(snapshot, skip, (siblings, None), &Keys::default())
 }
 
+/// `video` is the rendition by which all place their ad markers.
 pub(super) fn render_with_keys(
     snapshot: &Snapshot,
     skip: Option<usize>,
-    siblings: &Siblings,
+    (siblings, video): (&Siblings, Option<&Snapshot>),
     keys: &Keys,
 ) -> Option<String> {
     let target = i64::from(snapshot.target_duration_s.filter(|_| snapshot.is_ready())?);
     let mut out = String::with_capacity(4_096);
     header(&mut out, snapshot, target, siblings);
     let listed = snapshot.listed();
-    write_date_ranges(&mut out, &siblings.ad_breaks, listed.first()?.wall);
+    let (first, splices) = (listed.first()?, Splices::new(&siblings.ad_breaks, snapshot, video));
+    write_interstitials(&mut out, &siblings.ad_breaks, first.wall);
+    splices.write_earlier(&mut out, first.seq, listed.get(skip.unwrap_or(0)).unwrap_or(first).seq);
     if let Some(skipped) = skip {
         line(&mut out, format_args!("#EXT-X-SKIP:SKIPPED-SEGMENTS={skipped}"));
     }
@@ -124,15 +128,22 @@ pub(super) fn render_with_keys(
     for (at, segment) in listed.iter().enumerate() {
         from_end -= segment.micros();
         let with_parts = from_end < PARTS_LISTED_TARGETS * target * 1_000_000;
-        if skip.is_none_or(|skipped| at >= skipped) {
+        if skip.is_none_or(|skipped| at >= skipped) && segment.is_listable() {
             // Shaka 5.3 does not carry the init section over from skipped segments.
             let with_map = skip == Some(at);
-            if let Some(key) = keys.of(segment.seq).filter(|_| segment.is_listable())
+            let key = keys.of(segment.seq);
+            let first_key = key.filter(|_| named_key.is_none());
+            if let Some(key) = key
                 && named_key.replace(key.encryption.id) != Some(key.encryption.id)
             {
                 out.push_str(&key.playlist_tags());
             }
-            write_segment(&mut out, segment, previous, (with_map, with_parts));
+            write_segment_start(&mut out, segment, previous, with_map);
+            out.extend(first_key.map(|key| tags_for_shaka(&key.playlist_tags())));
+            splices.write_at(&mut out, segment.seq, segment.wall);
+            if with_parts {
+                write_parts(&mut out, segment);
+            }
             if snapshot.lists_whole(segment) {
                 write_extinf(&mut out, segment);
             }
@@ -187,15 +198,12 @@ fn header(out: &mut String, snapshot: &Snapshot, target: i64, siblings: &Sibling
     }
 }
 
-fn write_segment(
+fn write_segment_start(
     out: &mut String,
     segment: &Segment,
     previous: Option<&Arc<Segment>>,
-    (with_map, with_parts): (bool, bool),
+    with_map: bool,
 ) {
-    if !segment.is_listable() {
-        return;
-    }
     if let Some(previous) = previous {
         // One tag per increment, so that players that count tags get the same number.
         for _ in previous.discontinuity.0..segment.discontinuity.0 {
@@ -207,21 +215,22 @@ fn write_segment(
     }
     let wall = segment.wall.to_rfc3339_micros();
     line(out, format_args!("#EXT-X-PROGRAM-DATE-TIME:{wall}"));
-    if with_parts {
-        let config = &segment.init.config;
-        let longest = config.parts.target(config.rate).micros();
-        for part in &segment.parts {
-            let independent = if part.independent { ",INDEPENDENT=YES" } else { "" };
-            // A part whose frame fills a pause exceeds the target, which Apple's players reject.
-            let (duration, index) = (Seconds(part.duration.micros().min(longest)), part.index);
-            line(
-                out,
-                format_args!(
-                    "#EXT-X-PART:DURATION={duration},URI=\"{}.{index}.m4s\"{independent}",
-                    segment.seq
-                ),
-            );
-        }
+}
+
+fn write_parts(out: &mut String, segment: &Segment) {
+    let config = &segment.init.config;
+    let longest = config.parts.target(config.rate).micros();
+    for part in &segment.parts {
+        let independent = if part.independent { ",INDEPENDENT=YES" } else { "" };
+        // A part whose frame fills a pause exceeds the target, which Apple's players reject.
+        let (duration, index) = (Seconds(part.duration.micros().min(longest)), part.index);
+        line(
+            out,
+            format_args!(
+                "#EXT-X-PART:DURATION={duration},URI=\"{}.{index}.m4s\"{independent}",
+                segment.seq
+            ),
+        );
     }
 }
 

@@ -7,9 +7,13 @@ use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use futures_util::future::BoxFuture;
-use headwater_media::fmp4::cenc::{Encryption, Scheme};
+use headwater_media::fmp4::cenc::{Encryption, Scheme, pssh_data};
+use headwater_media::fmp4::subsamples::Layout;
 use headwater_media::{GroupHeader, GroupSeq, StreamName, TrackName, WallTime};
 use serde::{Deserialize, Serialize};
+
+const PLAYREADY: &str = "com.microsoft.playready";
+const CLEARKEY: &str = "org.w3.clearkey";
 
 /// The keys of one protected stream. Every node must get the same key for a period.
 pub trait KeySource: Send + Sync + std::fmt::Debug {
@@ -18,6 +22,12 @@ pub trait KeySource: Send + Sync + std::fmt::Debug {
 
     /// A period's key, or why there is none now.
     fn key(&self, period: u64) -> BoxFuture<'static, Result<Arc<Key>, String>>;
+
+    /// What stays clear in a broadcast that began at this time.
+    #[doc(hidden)]
+    fn layout(&self, _began: WallTime) -> Layout {
+        Layout::default()
+    }
 }
 
 /// Gives a stream's keys, if it is protected.
@@ -90,6 +100,35 @@ pub fn uuid(id: &[u8; 16]) -> String {
     [0..8, 8..12, 12..16, 16..20, 20..32].map(|range| &hex[range]).join("-")
 }
 
+/// What follows a playlist's first `EXT-X-MAP` if its key's `tags` name ClearKey alone.
+///
+/// Shaka refuses a playlist with no key that it knows, and hls.js knows no other form of ClearKey. So
+/// this names an `AES-128` key, and replaces it before it applies to any segment (RFC 8216bis, 4.4.4.4).
+/// Shaka then takes the keys' ids from the media.
+#[doc(hidden)]
+#[must_use]
+pub fn tags_for_shaka(tags: &str) -> String {
+    let format = format!("KEYFORMAT=\"{CLEARKEY}\"");
+    if tags.lines().count() != 1 || !tags.contains(&format) {
+        return String::new();
+    }
+    let unused = BASE64_STANDARD.encode([0; 16]);
+    format!("#EXT-X-KEY:METHOD=AES-128,URI=\"data:text/plain;base64,{unused}\",{format}\n{tags}")
+}
+
+impl Signal {
+    /// The children of its `ContentProtection`. Some PlayReady clients read only `mspr:pro`.
+    fn manifest_data(&self) -> String {
+        let mut out = format!("<cenc:pssh>{}</cenc:pssh>", BASE64_STANDARD.encode(&self.pssh));
+        if let Some(object) = pssh_data(&self.pssh).filter(|_| self.key_format == PLAYREADY) {
+            let object = BASE64_STANDARD.encode(object);
+            let _ =
+                write!(out, "<mspr:pro xmlns:mspr=\"urn:microsoft:playready\">{object}</mspr:pro>");
+        }
+        out
+    }
+}
+
 impl Key {
     /// Its `EXT-X-KEY` lines.
     #[must_use]
@@ -116,15 +155,16 @@ impl Key {
             "{start}\"urn:mpeg:dash:mp4protection:2011\" value=\"{}\"{key}/>\n",
             scheme.as_str()
         );
-        for Signal { dash_ids, pssh, .. } in &self.signals {
-            let pssh = match rotates {
-                true => String::new(),
-                false => format!("<cenc:pssh>{}</cenc:pssh>", BASE64_STANDARD.encode(pssh)),
+        for signal in &self.signals {
+            let data = if *rotates { String::new() } else { signal.manifest_data() };
+            let value = match signal.key_format.as_str() {
+                PLAYREADY => " value=\"MSPR 2.0\"",
+                _ => "",
             };
-            for system in dash_ids {
+            for system in &signal.dash_ids {
                 let _ = writeln!(
                     out,
-                    "{start}\"urn:uuid:{}\">{pssh}</ContentProtection>",
+                    "{start}\"urn:uuid:{}\"{value}>{data}</ContentProtection>",
                     uuid(system)
                 );
             }

@@ -41,6 +41,9 @@ pub enum Flavour {
     Delta,
 }
 
+/// The other renditions, and the video by which all place their ad markers.
+pub(crate) type Surroundings = (Siblings, Option<Arc<Version>>);
+
 /// A snapshot of a rendition with its playlist, rendered once and shared by all requests.
 #[derive(Debug, Default)]
 pub struct Version {
@@ -95,14 +98,31 @@ impl Version {
         encoding: Encoding,
         siblings: impl FnOnce() -> Siblings,
     ) -> Option<(Bytes, Encoding)> {
+        self.media_playlist(flavour, encoding, || (siblings(), None))
+    }
+
+    pub(crate) fn media_playlist(
+        &self,
+        flavour: Flavour,
+        encoding: Encoding,
+        surroundings: impl FnOnce() -> Surroundings,
+    ) -> Option<(Bytes, Encoding)> {
         let skip = match flavour {
             Flavour::Full => None,
             Flavour::Delta => playlist::skippable(&self.snapshot),
         };
         let text = if skip.is_some() { &self.delta } else { &self.full };
-        text.get(encoding, || {
-            playlist::render_with_keys(&self.snapshot, skip, &siblings(), &self.keys)
-        })
+        text.get(encoding, || self.render(skip, surroundings(), &self.keys))
+    }
+
+    fn render(
+        &self,
+        skip: Option<usize>,
+        (siblings, video): Surroundings,
+        keys: &Keys,
+    ) -> Option<String> {
+        let video = video.as_deref().map(Self::snapshot);
+        playlist::render_with_keys(&self.snapshot, skip, (&siblings, video), keys)
     }
 
     /// The playlist of the WebVTT renditions that it carries.
@@ -110,14 +130,11 @@ impl Version {
         &self,
         flavour: Flavour,
         encoding: Encoding,
-        siblings: impl FnOnce() -> Siblings,
+        surroundings: impl FnOnce() -> Surroundings,
     ) -> Option<(Bytes, Encoding)> {
         let skip = playlist::skippable(&self.snapshot).filter(|_| flavour == Flavour::Delta);
         self.subtitles.get_or_init(Box::default)[usize::from(skip.is_some())].get(encoding, || {
-            Some(webvtt::playlist(
-                &playlist::render_with_siblings(&self.snapshot, skip, &siblings())?,
-                ".vtt",
-            ))
+            Some(webvtt::playlist(&self.render(skip, surroundings(), &Keys::default())?, ".vtt"))
         })
     }
 }
@@ -344,6 +361,7 @@ impl Driver {
                     cutter.encrypt(
                         Arc::clone(key),
                         protection::first_iv(&protection.stream, track, header),
+                        protection.source.layout(header.wall.plus_micros(-header.start.micros())),
                     );
                 }
                 self.last = Some(group.seq());

@@ -23,7 +23,7 @@ use super::compress::{Encoding, Latest};
 use super::periods::Periods;
 use super::playlist::{Report, Siblings};
 use super::protection::{KeySource, Protector};
-use super::rendition::Rendition;
+use super::rendition::{Rendition, Surroundings};
 use super::snapshot::Snapshot;
 use super::window::WindowOptions;
 
@@ -194,6 +194,10 @@ impl StreamRenditions {
         let has_ladder = planned.iter().any(|plan| plan.is_listed);
         let has_ladder = self.had_ladder.fetch_or(has_ladder, Ordering::Relaxed) || has_ladder;
         Siblings { reports, part_target_micros, has_ladder, ad_breaks: self.broadcast.ad_breaks() }
+    }
+
+    pub(crate) fn surroundings(&self, name: &TrackName) -> Surroundings {
+        (self.siblings(name), self.get("video").map(|video| video.version()))
     }
 
     /// Whether audio has stopped while video continues. Publishers may pause audio without

@@ -593,12 +593,12 @@ impl HlsService {
                 (why, _) => Err(key_unavailable(rendition).unwrap_or_else(|| wait_failed(why))),
             })?;
         let flavour = if query.skip { Flavour::Delta } else { Flavour::Full };
-        let siblings = || stream.siblings(rendition.name());
+        let surroundings = || stream.surroundings(rendition.name());
         let text = match of_subtitles {
-            true => version.subtitle_playlist(flavour, reply::accepted(parts.headers), siblings),
-            false => {
-                version.playlist_with_siblings(flavour, reply::accepted(parts.headers), siblings)
+            true => {
+                version.subtitle_playlist(flavour, reply::accepted(parts.headers), surroundings)
             }
+            false => version.media_playlist(flavour, reply::accepted(parts.headers), surroundings),
         };
         let (text, encoding) = text.ok_or_else(|| wait_failed(WaitError::TimedOut))?;
         if parts.body && !of_subtitles {

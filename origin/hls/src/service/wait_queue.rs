@@ -270,8 +270,8 @@ impl Batch {
     }
 
     fn playlist(&self, flavour: Flavour, encoding: Encoding) -> Option<Reply> {
-        let siblings = || self.stream.siblings(self.rendition.name());
-        let (text, encoding) = self.version.playlist_with_siblings(flavour, encoding, siblings)?;
+        let surroundings = || self.stream.surroundings(self.rendition.name());
+        let (text, encoding) = self.version.media_playlist(flavour, encoding, surroundings)?;
         Some(reply::blocking(text, encoding, self.version.snapshot()))
     }
 

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::ops::Range;
 
+use headwater_hls::packager::protection::tags_for_shaka;
 use headwater_media::WallTime;
 
 use super::seconds;
@@ -98,7 +99,9 @@ fn write_format(out: &mut String, entry: &Entry, (last_init, last_keys): &mut (S
     let init = format!("{}/{}", entry.recording, entry.format.init_file());
     if *last_init != init {
         let _ = writeln!(out, "#EXT-X-MAP:URI=\"{init}\"");
-        *last_init = init;
+        if std::mem::replace(last_init, init).is_empty() {
+            out.push_str(&tags_for_shaka(keys));
+        }
     }
 }
 

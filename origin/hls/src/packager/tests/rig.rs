@@ -200,7 +200,11 @@ impl Rig {
 
     /// Encrypts the next group.
     pub(crate) fn encrypt(&mut self, encryption: Encryption) {
-        self.reader.cutter.encrypt(Key { encryption, signals: Vec::new() }.into(), 0);
+        self.reader.cutter.encrypt(
+            Key { encryption, signals: Vec::new() }.into(),
+            0,
+            Default::default(),
+        );
     }
 
     pub(crate) fn begin(&mut self) {
@@ -284,6 +288,13 @@ impl Rig {
         while self.ticks + i64::from(self.plan.frame_ticks) / 2 < until {
             self.frame();
         }
+    }
+
+    /// A group of two seconds whose date follows the timeline, `lag_ms` late.
+    pub(crate) fn dated_group(&mut self, lag_ms: i64) {
+        let start = MediaTime::new(self.ticks, self.rate).micros();
+        self.wall = WallTime(1_800_000_000_050_000 + start + lag_ms * 1_000);
+        self.group_of_seconds(2);
     }
 
     /// Ends the group and lists its segment as complete, as if the next group were late.

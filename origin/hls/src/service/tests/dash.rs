@@ -75,12 +75,12 @@ async fn the_manifest_lists_the_segments_of_hls_and_the_growing_one() {
 async fn a_new_publisher_or_a_gap_begins_a_period_that_keeps_its_start() {
     let server = Server::new();
     let mut video = server.video();
-    video.group_of_seconds(2);
+    video.dated_group(0);
     video = video.republish(vp9());
-    video.group_of_seconds(2);
+    video.dated_group(0);
     video.end_group();
     video.skip_groups(1);
-    video.group_of_seconds(2);
+    video.dated_group(0);
     let periods = [
         "<Period id=\"0\" start=\"PT0S\">",
         "<Period id=\"1\" start=\"PT2S\">",
@@ -89,7 +89,7 @@ async fn a_new_publisher_or_a_gap_begins_a_period_that_keeps_its_start() {
     assert_eq!(elements(&server.manifest().await, &["<Period"]), periods);
     for _ in 0..30 {
         video.end_group();
-        video.group_of_seconds(2);
+        video.dated_group(0);
         server.settle().await;
     }
     let manifest = server.manifest().await;
@@ -127,4 +127,33 @@ async fn a_growing_segment_that_is_not_completed_is_aborted() {
     let withdrawn = server.growing("/hls/a/-/video/0.m4s").await.unwrap();
     video.end_group_at(3);
     assert!(withdrawn.collect().await.is_err());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_start_time_stays_and_one_period_takes_up_a_backlog_or_a_drift() {
+    let catching_up = [0, 0, -1_000, -2_000, -3_000, -3_000, -3_000];
+    let slow = [0, 400, 460, 520, 580, 640, 720];
+    for (lags_ms, start, date, segments) in
+        [(catching_up, "7", "07.016", 6), (slow, "10.6", "10.736", 7)]
+    {
+        let server = Server::new();
+        let (mut video, mut manifest) = (server.video(), String::new());
+        for lag_ms in lags_ms {
+            video.dated_group(lag_ms);
+            video.end_group();
+            manifest = server.manifest().await;
+            assert!(
+                manifest.contains("availabilityStartTime=\"2027-01-15T08:00:00.000Z\""),
+                "{manifest}"
+            );
+        }
+        let periods = elements(&manifest, &["<Period"]);
+        assert_eq!(periods[1..], [format!("<Period id=\"5\" start=\"PT{start}S\">")], "{manifest}");
+        assert_eq!(elements(&manifest, &["<S "]).len(), segments, "{manifest}");
+        assert!(manifest.contains("presentationTimeOffset=\"900000\""), "{manifest}");
+        let reference = format!(
+            "wallClockTime=\"2027-01-15T08:00:{date}Z\" presentationTime=\"900000\"><UTCTiming"
+        );
+        assert!(manifest.contains(&reference), "{manifest}");
+    }
 }
