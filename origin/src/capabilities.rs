@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use headwater_ads::AdService;
 use headwater_context::stream_rules::StreamRules;
+use headwater_context::versions::NodeVersions;
 use headwater_context::{Capability, Context};
 use headwater_drm::{ContentKeys, DrmService};
 use headwater_mesh::Mesh;
@@ -46,7 +47,8 @@ impl Capabilities {
             Some(observer.clone()),
         );
         let recordings = RecordService::new(context, observer.events());
-        let sports = Sports::new(context, rules);
+        let versions = NodeVersions::new(&context.cluster);
+        let sports = Sports::new(context, rules, versions.releases());
         let rooms = RoomService::new(
             context,
             replica,
@@ -60,7 +62,8 @@ impl Capabilities {
             webrtc.clone(),
             Mesh::new(context, Arc::clone(&app.bridge)),
             rooms.clone(),
-            DrmService::new(context, keys),
+            DrmService::new(context, keys, versions.releases()),
+            versions,
             recordings.clone(),
             ads.clone(),
             sports.clone(),

@@ -16,6 +16,8 @@ pub mod stream_rules;
 #[cfg(feature = "testing")]
 pub mod testing;
 pub mod values;
+pub mod versions;
+pub mod xml;
 
 pub use capability::Capability;
 pub use context::Context;

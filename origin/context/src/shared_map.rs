@@ -20,7 +20,7 @@ const SHARDS: u32 = 64;
 const LOGGED_MAX: usize = 4_096;
 
 /// Concurrent changes would only make each other retry.
-static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+pub static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 /// A shared value that this node cannot read. Viewers may see the message, so it has none of the value.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]

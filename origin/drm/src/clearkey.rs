@@ -17,6 +17,7 @@ use axum::{Extension, Json, Router};
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use headwater_access::{Action, Protocol};
+use headwater_hls::packager::protection::Key;
 use headwater_media::StreamName;
 use http::StatusCode;
 use http::header::CACHE_CONTROL;
@@ -46,11 +47,19 @@ struct Licence {
 }
 
 /// RFC 7517.
-#[derive(Serialize)]
+#[derive(Serialize, PartialEq)]
 struct WebKey {
     kty: &'static str,
     kid: String,
     k: String,
+}
+
+impl WebKey {
+    fn of(Key { encryption, .. }: &Key) -> Self {
+        let [kid, k] =
+            [encryption.id, encryption.key].map(|bytes| BASE64_URL_SAFE_NO_PAD.encode(bytes));
+        Self { kty: "oct", kid, k }
+    }
 }
 
 async fn respond(
@@ -81,7 +90,7 @@ async fn licence(
             context.cluster.view().borrow().owned_streams().map(|(name, _)| name.clone()).collect()
         }
     };
-    let (http, mut keys) = (params::for_access(peer, parts), Vec::new());
+    let (http, mut keys, mut unasked) = (params::for_access(peer, parts), Vec::new(), Vec::new());
     for id in ids {
         let wanted =
             streams.iter().find_map(|stream| drm.keys.licensable(stream, &id, context.clock.now()));
@@ -89,19 +98,31 @@ async fn licence(
             let detail = "no stream has this key for ClearKey; for a recording or a static key, add ?stream=NAME";
             Problem::new(StatusCode::NOT_FOUND, "key-not-found", "Key not found", detail)
         })?;
+        let is_of_live_stream = is_live(drm, &wanted, &id);
         let question =
             http.question(&context.access, Action::Play, Some(&wanted.stream), Protocol::Hls);
         context
             .access
-            .authorize_licence(&question, is_live(drm, &wanted, &id))
+            .authorize_licence(&question, is_of_live_stream)
             .await
             .map_err(|refusal| errors::refused(&refusal, http, &context.access))?;
         let key = drm.keys.get(&wanted).await.map_err(|why| {
             Problem::new(StatusCode::SERVICE_UNAVAILABLE, "key-unavailable", "Key unavailable", why)
                 .retry_after(2)
         })?;
-        let [id, key] = [id, key.encryption.key].map(|bytes| BASE64_URL_SAFE_NO_PAD.encode(bytes));
-        keys.push(WebKey { kty: "oct", kid: id, k: key });
+        keys.push(WebKey::of(&key));
+        // hls.js asks with the id in whichever part it has appended last, which at a rotation may be
+        // that of the other period.
+        for other in drm.keys.neighbours(&wanted.stream, &id, context.clock.now()).await {
+            if is_live(drm, &wanted, &other.encryption.id) == is_of_live_stream {
+                unasked.push(WebKey::of(&other));
+            }
+        }
+    }
+    for key in unasked {
+        if !keys.contains(&key) {
+            keys.push(key);
+        }
     }
     Ok(Licence { keys, r#type: "temporary" })
 }

@@ -26,6 +26,9 @@ section! {
         keys: KeySupply = KeySupply::Cluster;
         /// Headers for the key server, such as "x-api-key: KEY".
         headers: Vec<Header> = Vec::new();
+        /// For a key server behind AWS API Gateway: its region, such as "eu-west-1". Requests are then
+        /// signed with the node's AWS credentials.
+        aws_region: Option<String> = None;
         /// Any of "widevine", "playready", "fairplay", "clearkey". Empty: the first three with a key
         /// server, and else "clearkey", whose licences the node itself gives out.
         systems: Vec<KeySystem> = Vec::new();
@@ -40,7 +43,16 @@ impl List for Drm {
     fn validate(&self, _: &[Self], _: &mut Vec<String>) -> Result<(), String> {
         require_streams(&self.streams)?;
         let has_vendor = self.systems.iter().any(|system| *system != KeySystem::ClearKey);
+        let is_region = |region: &String| {
+            region.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))
+        };
         Err(match &self.keys {
+            _ if !self.aws_region.as_ref().is_none_or(is_region) => {
+                "`aws_region` is a name such as \"eu-west-1\""
+            }
+            KeySupply::Cluster | KeySupply::Static { .. } if self.aws_region.is_some() => {
+                "`aws_region` is for a key server, but `keys` is not \"cpix:URL\""
+            }
             KeySupply::Static { .. } if !self.rotate.is_zero() => "a static key cannot rotate",
             KeySupply::Cluster if has_vendor => {
                 "a vendor cannot know the cluster's keys: use \"cpix:URL\" or \"static:ID:KEY\""

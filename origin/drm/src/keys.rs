@@ -1,7 +1,7 @@
 //! Content keys: from the cluster's secret, the configuration or a key server. A node without them asks an
 //! origin that has them.
 
-use crate::{cpix, key_ids, systems};
+use crate::{cpix, key_ids, layouts, systems};
 use headwater_context::Context;
 use headwater_context::stream_rules::Rules;
 use std::collections::HashMap;
@@ -18,6 +18,7 @@ use headwater_cluster::command::{NodeState, Role};
 use headwater_cluster::id::NodeId;
 use headwater_hls::packager::protection::{Key, KeySource, Protector};
 use headwater_media::fmp4::cenc::Encryption;
+use headwater_media::fmp4::subsamples::Layout;
 use headwater_media::{StreamName, WallTime};
 use headwater_tls::HttpsClient;
 use parking_lot::Mutex;
@@ -41,6 +42,8 @@ const BY_ID: Duration = Duration::from_millis(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// Attempts to get the next period's key in advance, spread over the current period.
 const PREFETCH_ATTEMPTS: u32 = 4;
+/// How long a licence waits for each key that was not asked for.
+const NEIGHBOUR_TIMEOUT: Duration = Duration::from_millis(500);
 
 const FOREIGN_KEY: &str = "this key was made by another cluster, whose key material this one does \
     not have: restore that cluster from its backup";
@@ -87,7 +90,7 @@ fn first_block(bytes: &[u8]) -> [u8; 16] {
 pub struct ContentKeys {
     pub(crate) rules: DrmRules,
     pub(crate) cluster: Cluster,
-    client: HttpsClient,
+    client: cpix::Client,
     cache: Mutex<HashMap<KeyRequest, Arc<OnceCell<Arc<Key>>>>>,
     pub(crate) packaged: Packaged,
 }
@@ -97,7 +100,7 @@ impl ContentKeys {
         Arc::new(Self {
             rules: DrmRules(rules),
             cluster,
-            client,
+            client: cpix::Client::new(client),
             cache: Mutex::default(),
             packaged: Packaged::default(),
         })
@@ -165,6 +168,31 @@ impl ContentKeys {
             .filter(|candidate| is_allowed && candidate.key_id() == *id)
     }
 
+    /// The keys of the periods before and after that of a rotating key, as far as licences may have them.
+    pub(crate) async fn neighbours(
+        &self,
+        stream: &StreamName,
+        id: &[u8; 16],
+        now: WallTime,
+    ) -> Vec<Arc<Key>> {
+        let rotating = self.rules.protection(stream).filter(|(terms, _)| !terms.rotate.is_zero());
+        let Some((terms, _)) = rotating else { return Vec::new() };
+        let own = key_ids::earliest(id).div_ceil(terms.rotate.as_millis().max(1) as u64);
+        let mut keys = Vec::new();
+        for period in [own.wrapping_sub(1), own + 1] {
+            if period > terms.period(now) + 1 {
+                continue;
+            }
+            let (stream, terms) = (stream.clone(), terms.clone());
+            let request = KeyRequest { stream, terms, period, is_for_licence: false };
+            // `get` logs a failure, and a licence is of use without them.
+            if let Ok(Ok(key)) = tokio::time::timeout(NEIGHBOUR_TIMEOUT, self.get(&request)).await {
+                keys.push(key);
+            }
+        }
+        keys
+    }
+
     /// Whether the period of a stream's key ended before `date`. A key that does not rotate never ends.
     pub(crate) fn ended_before(&self, stream: &StreamName, id: &[u8; 16], date: WallTime) -> bool {
         let Some((terms, _)) = self.rules.protection(stream) else { return true };
@@ -214,7 +242,7 @@ impl ContentKeys {
             (self.rules.own_drm(&request.stream), self.cluster.origin_secret("drm"));
         let Some((rule, secret)) = rule.zip(secret) else { return self.ask_origins(request).await };
         let issued = match &rule.keys {
-            KeySupply::Cpix(url) => cpix::fetch(&self.client, url, &rule.headers, request).await?,
+            KeySupply::Cpix(url) => self.client.fetch(url, &rule, request).await?,
             KeySupply::Static { id, key } => cpix::Issued::plain(*id, *key),
             KeySupply::Cluster => self.derive(&secret, request).await?,
         };
@@ -319,6 +347,10 @@ struct StreamKeys {
 impl KeySource for StreamKeys {
     fn period(&self, date: WallTime) -> u64 {
         self.terms.period(date)
+    }
+
+    fn layout(&self, began: WallTime) -> Layout {
+        layouts::of(&self.keys.cluster, began)
     }
 
     fn key(&self, period: u64) -> BoxFuture<'static, Result<Arc<Key>, String>> {

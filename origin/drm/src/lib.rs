@@ -3,12 +3,14 @@
 //! Internal to Headwater: only what the crate `headwater` re-exports is a stable API.
 #![doc(hidden)]
 
+mod aws;
 mod clearkey;
 mod config;
 mod cpix;
 mod enforce;
 mod key_ids;
 mod keys;
+mod layouts;
 mod metric_help;
 mod rules;
 mod systems;
@@ -20,8 +22,10 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use axum::Router;
 use headwater_config::Tree;
+use headwater_context::versions::Releases;
 use headwater_context::{Capability, Context};
 use headwater_media::StreamName;
+use tokio::sync::watch;
 
 pub use self::config::{Drm, KeySupply, KeySystem, SCHEMA};
 pub use self::cpix::fuzz_target;
@@ -33,11 +37,16 @@ use self::rules::{Terms, section_for};
 pub struct DrmService {
     context: Arc<Context>,
     keys: Arc<ContentKeys>,
+    releases: watch::Receiver<Releases>,
 }
 
 impl DrmService {
-    pub fn new(context: &Arc<Context>, keys: Arc<ContentKeys>) -> Arc<Self> {
-        Arc::new(Self { context: Arc::clone(context), keys })
+    pub fn new(
+        context: &Arc<Context>,
+        keys: Arc<ContentKeys>,
+        releases: watch::Receiver<Releases>,
+    ) -> Arc<Self> {
+        Arc::new(Self { context: Arc::clone(context), keys, releases })
     }
 }
 
@@ -48,7 +57,8 @@ impl Capability for DrmService {
     }
 
     async fn run(self: Arc<Self>) {
-        self.keys.run(&self.context).await;
+        let layouts = layouts::follow(&self.context, self.releases.clone());
+        tokio::join!(self.keys.run(&self.context), layouts);
     }
 
     fn call_prefixes(&self) -> &'static [u8] {

@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::BufMut as _;
 use headwater_hls::packager::protection::{Signal, uuid};
-use headwater_media::fmp4::cenc::{Scheme, pssh};
+use headwater_media::fmp4::cenc::{Scheme, pssh, pssh_data};
 
 use crate::config::KeySystem;
 use crate::cpix::Issued;
@@ -45,12 +45,9 @@ pub(crate) fn signal(system: KeySystem, scheme: Scheme, issued: &Issued) -> Sign
         }
         KeySystem::PlayReady => {
             let object = playready_object(&issued.id, scheme);
-            (
-                "com.microsoft.playready".into(),
-                data_uri("charset=UTF-16;", &object),
-                vec![id],
-                boxed(None, &object),
-            )
+            let pssh = boxed(None, &object);
+            let uri = data_uri("charset=UTF-16;", pssh_data(&pssh).unwrap_or(&object));
+            ("com.microsoft.playready".into(), uri, vec![id], pssh)
         }
         KeySystem::FairPlay => (
             "com.apple.streamingkeydelivery".into(),

@@ -4,8 +4,12 @@ use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use headwater_context::stream_rules::StreamRules;
 use headwater_context::testing::{OPERATOR, STRANGER, TestNode};
+use headwater_context::versions::Releases;
+use headwater_media::fmp4::subsamples::Layout;
 use serde_json::json;
+use tokio::sync::watch;
 
+use crate::layouts::LAYOUTS;
 use crate::{ContentKeys, DrmService, SCHEMA};
 
 const LICENCE: &str = "POST /drm/clearkey?stream=paid";
@@ -25,13 +29,20 @@ fn request(id: [u8; 16]) -> String {
 }
 
 async fn start(toml: &str) -> (TestNode, Arc<DrmService>) {
+    start_among(toml, &watch::Sender::default()).await
+}
+
+async fn start_among(
+    toml: &str,
+    releases: &watch::Sender<Releases>,
+) -> (TestNode, Arc<DrmService>) {
     let mut node = TestNode::start(&[SCHEMA], toml).await;
     let keys = ContentKeys::new(
         node.rules.share(),
         node.context.cluster.clone(),
         node.context.client.clone(),
     );
-    let drm = DrmService::new(&node.context, keys);
+    let drm = DrmService::new(&node.context, keys, releases.subscribe());
     node.serve(drm.clone());
     (node, drm)
 }
@@ -77,4 +88,38 @@ async fn an_origin_stores_its_rule_without_the_key_until_a_reload_removes_it() {
     node.reload(&*drm, "");
     views.wait_for(|view| view.shared("stream-rules/1").is_none()).await.unwrap();
     assert!(!drm.keys.requires_encryption(&paid));
+}
+
+#[tokio::test]
+async fn a_broadcast_keeps_the_layout_that_all_nodes_knew_when_it_began() {
+    let releases = watch::Sender::default();
+    let (node, drm) = start_among(&with_key(0xaa), &releases).await;
+    let source = drm.keys.protector()(&"paid".parse().unwrap()).unwrap();
+    let (mut views, mut starts) = (node.context.cluster.view(), vec![node.context.clock.now()]);
+    assert_eq!(source.layout(starts[0]), Layout::AfterHeader, "a node that is alone need not wait");
+    for next in [Releases::Current, Releases::Mixed("old".into()), Releases::Current] {
+        let before = views.borrow().shared(LAYOUTS).cloned();
+        releases.send_replace(next);
+        views.wait_for(|view| view.shared(LAYOUTS) != before.as_ref()).await.unwrap();
+        starts.push(node.context.clock.now());
+    }
+    let is_fixed = starts.into_iter().map(|began| source.layout(began) == Layout::Fixed);
+    assert_eq!(is_fixed.collect::<Vec<_>>(), [false, false, true, false]);
+}
+
+#[tokio::test]
+async fn a_licence_also_has_the_neighbouring_keys_that_its_viewer_could_ask_for() {
+    let (node, drm) = start("[[drm]]\nstreams = 'paid'\nrotate = '24h'").await;
+    let source = drm.keys.protector()(&"paid".parse().unwrap()).unwrap();
+    let now = source.period(node.context.clock.now());
+    for (asked, others) in [(now + 1, vec![now]), (now - 9, vec![now - 10, now - 8])] {
+        let mut ids = Vec::new();
+        for period in [asked].into_iter().chain(others) {
+            ids.push(source.key(period).await.unwrap().encryption.id);
+        }
+        let (_, licence) = node.send(OPERATOR, LICENCE, &request(ids[0])).await;
+        let given = licence["keys"].as_array().unwrap().iter().map(|key| key["kid"].clone());
+        let expected = ids.iter().map(|id| json!(BASE64_URL_SAFE_NO_PAD.encode(id)));
+        assert!(given.eq(expected), "{licence}");
+    }
 }

@@ -18,8 +18,6 @@ pub(crate) enum Call {
     Post { stream: StreamName, event: Message, at: Option<i64> },
     /// From a stream's owner to the other origins.
     CopyState { stream: StreamName, state: Vec<Message> },
-    /// The answer is the command version of each node that the origin has heard from.
-    Versions,
 }
 
 #[derive(Debug)]
@@ -55,7 +53,6 @@ pub(crate) fn answer(context: &Context, call: &[u8]) -> Vec<u8> {
         Call::CopyState { stream, state } => {
             serde_json::to_vec(&state_copies::store(context, stream, &state))
         }
-        Call::Versions => serde_json::to_vec(&context.cluster.heard_versions()),
     });
     answer.unwrap_or_else(|error| {
         tracing::warn!(%error, "cannot read a node's call about events: run the same release on all nodes");

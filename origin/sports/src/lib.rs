@@ -11,7 +11,6 @@ mod rules;
 mod state_copies;
 #[cfg(test)]
 mod tests;
-mod versions;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -21,6 +20,7 @@ use async_trait::async_trait;
 use headwater_cluster::command::Role;
 use headwater_context::meeting::Scenes;
 use headwater_context::stream_rules::{Rules, StreamRules};
+use headwater_context::versions::Releases;
 use headwater_context::{Capability, Context};
 use headwater_http::api::Api;
 use headwater_media::StreamName;
@@ -40,6 +40,7 @@ pub struct Sports {
     angles: Rules<AngleRule>,
     /// The angles of the demo's match, and its captions.
     demo: watch::Sender<(Vec<StreamName>, CaptionTracks)>,
+    releases: watch::Receiver<Releases>,
 }
 
 #[async_trait]
@@ -53,7 +54,7 @@ impl Capability for Sports {
         let is_origin = self.context.cluster.role() == Role::Origin;
         tokio::select! {
             () = self.follow() => {}
-            () = versions::follow(&self.context), if is_origin => {}
+            () = self.follow_releases() => {}
             () = state_copies::keep(&self.context), if is_origin => {}
         }
     }
@@ -81,9 +82,32 @@ impl Scenes for Sports {
 }
 
 impl Sports {
-    pub fn new(context: &Arc<Context>, rules: &mut StreamRules) -> Arc<Self> {
+    pub fn new(
+        context: &Arc<Context>,
+        rules: &mut StreamRules,
+        releases: watch::Receiver<Releases>,
+    ) -> Arc<Self> {
         let (captions, angles) = (rules.share(), rules.share());
-        Arc::new(Self { context: Arc::clone(context), captions, angles, demo: Default::default() })
+        Arc::new(Self {
+            context: Arc::clone(context),
+            captions,
+            angles,
+            demo: Default::default(),
+            releases,
+        })
+    }
+
+    /// While a node does not know events, no stream carries any. One that nobody has heard yet does not
+    /// count: if it is older, it gives up each group with events, and so serves no part with other bytes.
+    async fn follow_releases(&self) {
+        let mut releases = self.releases.clone();
+        while releases.changed().await.is_ok() {
+            self.context.streams.event_settings().write().older_node = match &*releases.borrow() {
+                Releases::Mixed(node) => Some(node.clone()),
+                Releases::Unknown | Releases::Current => None,
+            };
+        }
+        std::future::pending().await
     }
 
     /// Adds the demo's match, on this node.

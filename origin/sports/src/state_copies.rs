@@ -8,11 +8,11 @@ use futures_util::future::join_all;
 use headwater_cluster::command::Role;
 use headwater_cluster::id::{Incarnation, NodeId};
 use headwater_context::Context;
+use headwater_context::versions;
 use headwater_media::StreamName;
 use headwater_media::event::{Event, Message};
 
 use crate::calls::{self, Call, CallError};
-use crate::versions;
 
 const INTERVAL: Duration = Duration::from_millis(250);
 /// For one origin in one round, so that a dead one does not hold up the others.
@@ -34,7 +34,7 @@ pub(crate) async fn keep(context: &Context) {
             settings.older_node.is_some()
         };
         let origins =
-            versions::others(context).into_iter().filter(|node| node.role == Role::Origin);
+            versions::others(&context.cluster).into_iter().filter(|node| node.role == Role::Origin);
         copies = origins
             .map(|node| (node.id, node.incarnation))
             .map(|key| (key, copies.remove(&key).unwrap_or_default()))

@@ -5,6 +5,7 @@ use headwater_config::Tree;
 use headwater_context::Capability as _;
 use headwater_context::meeting::Scenes as _;
 use headwater_context::testing::{OPERATOR, STRANGER, TestNode};
+use headwater_context::versions::NodeVersions;
 
 use crate::{SCHEMA, Sports};
 
@@ -14,7 +15,11 @@ const SCORE: &str = r#"{"track":"score","data":{"home":1},"state":true}"#;
 
 async fn start(toml: &str) -> (TestNode, Arc<Sports>) {
     let mut node = TestNode::start(&[SCHEMA], toml).await;
-    let sports = Sports::new(&node.context, &mut node.rules);
+    let sports = Sports::new(
+        &node.context,
+        &mut node.rules,
+        NodeVersions::new(&node.context.cluster).releases(),
+    );
     node.serve(sports.clone());
     (node, sports)
 }
