@@ -7,6 +7,7 @@
 mod api;
 mod config;
 mod metric_help;
+mod pods;
 mod schedule;
 #[cfg(test)]
 mod tests;
@@ -38,16 +39,15 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 
 use self::schedule::Outcome;
+use self::vast::VastError;
 use headwater_context::shared_map::{ChangeError, SharedMap, Unreadable};
 
 static BREAKS: SharedMap<Vec<AdBreak>> = SharedMap::new("ad-breaks/");
 
 /// Cues that wait to be stored, and ad decisions in flight.
 const PENDING_MAX: usize = 256;
-/// The JSON of a stream's ads. Several streams share a value of 64 KiB.
-const ADS_BYTES_MAX: usize = 24 << 10;
-/// An ad may be this much longer than what is left of its break.
-const OVERRUN_MS: i64 = 500;
+/// Ads with more JSON than this are stored as a pod. Several streams' breaks share a value of 64 KiB.
+const INLINE_BYTES_MAX: usize = 2 << 10;
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
 
 /// All streams' breaks.
@@ -133,8 +133,23 @@ impl AdService {
 
     /// A stream whose breaks have become unreadable keeps those that its playlists have announced.
     fn read(&self, view: &View) -> Breaks {
-        let readable = BREAKS.readable(view).into_iter();
-        let mut all: Breaks = readable.map(|(stream, breaks)| (stream, Arc::new(breaks))).collect();
+        let mut all = Breaks::new();
+        for (stream, mut breaks) in BREAKS.readable(view) {
+            let known = self.breaks.borrow().get(&stream).cloned().unwrap_or_default();
+            for one in &mut breaks {
+                let Some(pod) = &one.pod else {
+                    // An older node that rewrites the breaks drops the pod's name.
+                    one.ads.retain(|ad| ad.hls.is_some() || ad.mp4.is_some());
+                    continue;
+                };
+                one.ads = match known.iter().find(|known| known.pod == one.pod) {
+                    Some(known) => known.ads.clone(),
+                    // It is logged, and the programme goes on.
+                    None => pods::read(view, pod).unwrap_or_default(),
+                };
+            }
+            all.insert(stream, if *known == breaks { known } else { Arc::new(breaks) });
+        }
         for (stream, known) in self.breaks.borrow().iter() {
             if !all.contains_key(stream) && BREAKS.get(view, stream).is_err() {
                 all.insert(stream.clone(), Arc::clone(known));
@@ -210,13 +225,17 @@ impl AdService {
         mut change: impl FnMut(&mut Vec<AdBreak>) -> R,
     ) -> Result<R, ChangeError> {
         let change = |stored: &mut Option<Vec<AdBreak>>| {
-            let result = change(stored.get_or_insert_default());
+            let breaks = stored.get_or_insert_default();
+            let mut unused: Vec<_> = breaks.iter().filter_map(|one| one.pod.clone()).collect();
+            let result = change(breaks);
+            unused.retain(|pod| breaks.iter().all(|one| one.pod.as_ref() != Some(pod)));
             stored.take_if(|breaks| breaks.is_empty());
-            result
+            (result, unused)
         };
-        let result = BREAKS.change(&self.context.cluster, stream, change).await?;
+        let (result, unused) = BREAKS.change(&self.context.cluster, stream, change).await?;
         // The caller's next request may come before `follow` runs.
         self.refresh();
+        pods::remove(&self.context.cluster, |pod| unused.iter().any(|name| name == pod)).await;
         Ok(result)
     }
 
@@ -239,7 +258,7 @@ impl AdService {
                 return None;
             };
             *breaks = changed;
-            set_ads(breaks, &new, ad.iter().cloned().collect(), self.context.clock.now())
+            set_ads(breaks, &new, ad.as_slice(), None)
         };
         let Some(new) = self.change(stream, add).await? else { return Ok(None) };
         Ok(Some(if ad.is_some() { new } else { self.fill(stream, &new).await.unwrap_or(new) }))
@@ -269,36 +288,42 @@ impl AdService {
         let (now, length_ms) = (self.context.clock.now(), (one.end().0 - one.start) / 1_000);
         let config = self.context.config();
         let own = config.list::<Ads>().iter().find(|ads| matches_any(&ads.streams, stream))?;
-        let url = own
-            .vast
-            .as_ref()?
-            .as_str()
-            .replace("[STREAM]", &stream.as_str().replace('/', "%2F"))
-            .replace("[BREAKMAXDURATION]", &(length_ms / 1_000).to_string())
-            .replace("[CACHEBUSTING]", &format!("{:08}", now.micros() % 100_000_000))
-            .replace("[TIMESTAMP]", &now.to_rfc3339_millis().replace(':', "%3A"));
-        let filled = async {
-            let (mut ads, mut left_ms) =
-                (vast::fetch(&self.context.client, &url).await?, length_ms + OVERRUN_MS);
-            ads.retain(|ad| {
-                let fits = ad.duration_ms as i64 <= left_ms;
-                left_ms -= if fits { ad.duration_ms as i64 } else { 0 };
-                fits
-            });
-            self.change(stream, |breaks| set_ads(breaks, one, ads.clone(), now))
-                .await
-                .map_err(|error| error.to_string())
+        let name = stream.as_str().replace('/', "%2F");
+        let url = own.vast.as_ref()?.as_str().replace("[STREAM]", &name);
+        let filled = match vast::fetch(&self.context.client, &url, now, length_ms as u64).await {
+            Ok(ads) => self.store_ads(stream, one, &ads).await,
+            Err(VastError::NoAd) => Ok(None),
+            Err(error @ VastError::TooLong) => {
+                tracing::warn!(%stream, why = %error, "a break has no ads");
+                Ok(None)
+            }
+            Err(error) => Err(error.into()),
         };
-        let filled = filled.await.inspect_err(
-            |why| tracing::warn!(%stream, why, "the ad server has failed, so a break has no ads"),
-        );
         let result = match &filled {
-            Ok(Some(one)) if !one.ads.is_empty() => "filled",
-            Ok(_) => "empty",
-            Err(_) => "failed",
+            Ok(Some(_)) => "filled",
+            Ok(None) => "empty",
+            Err(why) => {
+                tracing::warn!(%stream, %why, "the ad server has failed, so a break has no ads");
+                "failed"
+            }
         };
         metrics::counter!("headwater_ad_decisions_total", "result" => result).increment(1);
         filled.ok()?
+    }
+
+    async fn store_ads(
+        &self,
+        stream: &StreamName,
+        one: &AdBreak,
+        ads: &[Ad],
+    ) -> anyhow::Result<Option<AdBreak>> {
+        let mut pod = None;
+        if serde_json::to_vec(ads)?.len() > INLINE_BYTES_MAX {
+            // A late cue may keep the break for as long again.
+            let expires = one.end().plus_micros(2 * schedule::KEPT_MICROS);
+            pod = Some(pods::write(&self.context.cluster, ads, expires).await?);
+        }
+        Ok(self.change(stream, |breaks| set_ads(breaks, one, ads, pod.as_ref())).await?)
     }
 
     /// The leader removes old breaks.
@@ -318,32 +343,27 @@ impl AdService {
                     tracing::debug!(%stream, %error, "cannot remove old ad breaks yet");
                 }
             }
+            if self.context.cluster.is_leader() {
+                pods::remove(&self.context.cluster, |pod| pods::has_expired(pod, now)).await;
+            }
         }
     }
 }
 
-/// Gives a break as many of `ads` as there is room for, and returns it.
+/// Gives a break its ads, and returns it with them. Of those in a `pod`, it keeps only the durations.
 fn set_ads(
     breaks: &mut [AdBreak],
     which: &AdBreak,
-    mut ads: Vec<Ad>,
-    now: WallTime,
+    ads: &[Ad],
+    pod: Option<&String>,
 ) -> Option<AdBreak> {
-    breaks
-        .iter_mut()
-        .filter(|ad_break| ad_break.end() < now)
-        .flat_map(|ad_break| &mut ad_break.ads)
-        .for_each(|ad| ad.trackers.clear());
-    let size = |ads: &[Ad]| serde_json::to_vec(ads).map_or(0, |json| json.len());
-    let used: usize = breaks.iter().map(|ad_break| size(&ad_break.ads)).sum();
-    while used + size(&ads) > ADS_BYTES_MAX && ads.pop().is_some() {
-        tracing::warn!(
-            "an ad is left out of a break: the URLs of a stream's ads may have {ADS_BYTES_MAX} bytes"
-        );
-    }
     let found = breaks.iter_mut().find(|ad_break| ad_break.id() == which.id())?;
-    found.ads = ads;
-    Some(found.clone())
+    (found.ads, found.pod) = (ads.to_vec(), pod.cloned());
+    let whole = found.clone();
+    for ad in found.ads.iter_mut().filter(|_| pod.is_some()) {
+        (ad.hls, ad.mp4, ad.link, ad.trackers) = Default::default();
+    }
+    Some(whole)
 }
 
 fn count_cue(result: &'static str) {

@@ -1,6 +1,6 @@
 //! What cues do to a stream's list of ad breaks.
 
-use headwater_media::scte35::{Cue, CueKind};
+use headwater_media::scte35::{Cue, CueKind, start_type};
 use headwater_media::{AdBreak, WallTime};
 
 /// Breaks are kept this long after their end, for playlists that still reach back to them.
@@ -9,6 +9,8 @@ pub(crate) const KEPT_MICROS: i64 = 180_000_000;
 const BREAKS_MAX: usize = 16;
 /// Encoders repeat a cue. One with the same id that starts this near a known break is such a repeat.
 const REPEAT_MICROS: i64 = 1_000_000;
+/// Playlists may end a break this long before its announced end, counting the time to store a cue.
+const RETURN_MARGIN_MICROS: i64 = 500_000;
 
 /// What a cue has done.
 #[derive(Debug, PartialEq, Eq)]
@@ -67,23 +69,9 @@ pub(crate) fn apply(
             if overlaps { Outcome::Overlaps } else { Outcome::Began(new) }
         }
         CueKind::In => {
-            if breaks.iter().any(|ad_break| {
-                ad_break.cue_in == cue.section && (ad_break.end().0 - date.0).abs() < REPEAT_MICROS
-            }) {
-                return Outcome::Ignored;
-            }
-            // Some encoders give the end an id of its own.
-            let is_open =
-                |ad_break: &AdBreak| ad_break.duration.is_none() && ad_break.start < date.0;
-            let own = breaks.iter().rposition(|ad_break| is_open(ad_break) && is_own(ad_break));
-            let found = own.or_else(|| {
-                breaks.iter().rposition(|ad_break| {
-                    is_open(ad_break) && date.0 <= ad_break.end().0 + REPEAT_MICROS
-                })
-            });
-            let Some(open) = found.and_then(|at| breaks.get_mut(at)) else {
-                return Outcome::Ignored;
-            };
+            let Some(at) = ended_by(breaks, cue, date) else { return Outcome::Ignored };
+            let open = &mut breaks[at];
+            open.has_returned = now.0 + RETURN_MARGIN_MICROS >= open.end().0;
             (open.duration, open.cue_in) = (Some(date.0 - open.start), cue.section.to_vec());
             Outcome::Changed
         }
@@ -97,6 +85,25 @@ pub(crate) fn apply(
             }
         }
     }
+}
+
+/// The break that an end is for: the one with its id, or else the newest of its type, since some encoders give
+/// an end an id of its own. `None` for a repeat. A section's other ends are no repeats.
+fn ended_by(breaks: &[AdBreak], cue: &Cue, date: WallTime) -> Option<usize> {
+    let is_open = |one: &AdBreak| one.duration.is_none() && one.start < date.0;
+    let is_done =
+        |one: &AdBreak| one.cue_in == cue.section && (one.end().0 - date.0).abs() < REPEAT_MICROS;
+    let is_own = |one: &AdBreak| one.event == cue.event && (is_open(one) || is_done(one));
+    let (has_own, ended_type) = (breaks.iter().any(is_own), start_type(&cue.section, cue.event));
+    let is_meant = |one: &AdBreak| {
+        let types = ended_type.zip(start_type(&one.cue_out, one.event));
+        let fits = types.is_none_or(|(ended, begun)| ended == begun);
+        if has_own { is_own(one) } else { fits && date.0 <= one.end().0 + REPEAT_MICROS }
+    };
+    if breaks.iter().any(|one| is_done(one) && is_meant(one)) {
+        return None;
+    }
+    breaks.iter().rposition(|one| is_open(one) && is_meant(one))
 }
 
 pub(crate) fn expire(breaks: &mut Vec<AdBreak>, now: WallTime) {
@@ -135,6 +142,56 @@ mod tests {
         assert_eq!(at(breaks, 115, 1, HALF_MINUTE), "began", "an encoder may reuse its id");
         assert_eq!(at(breaks, 114, 1, CueKind::Cancel), "changed");
         assert_eq!(breaks.len(), 2);
+    }
+
+    /// Applies a `time_signal` with these event ids and segmentation types.
+    fn signal(breaks: &mut Vec<AdBreak>, second: i64, events: &[(u8, u8)]) -> Vec<Outcome> {
+        let length = 17 * events.len() as u8;
+        let mut section =
+            vec![0xfc, 0x30, 18 + length, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xf0, 1, 6, 0x7f, 0, length];
+        for (event, kind) in events {
+            section.extend(b"\x02\x0fCUEI");
+            section.extend([0, 0, 0, *event, 0x7f, 0xbf, 0, 0, *kind, 0, 0]);
+        }
+        section.extend(crc::Crc::<u32>::new(&crc::CRC_32_MPEG_2).checksum(&section).to_be_bytes());
+        let (cues, date) =
+            (headwater_media::scte35::parse(&section).unwrap(), WallTime(second * 1_000_000));
+        cues.iter().map(|cue| apply(breaks, cue, date, date)).collect()
+    }
+
+    #[test]
+    fn every_end_in_a_section_counts_once_also_with_an_id_of_its_own() {
+        for ends in [[(2, 0x31), (1, 0x35)], [(8, 0x35), (9, 0x31)]] {
+            let breaks = &mut Vec::new();
+            signal(breaks, 90, &[(5, 0x22)]);
+            signal(breaks, 100, &[(1, 0x34)]);
+            assert_eq!(signal(breaks, 102, &[(7, 0x31)]), [Outcome::Ignored], "no ad has begun");
+            signal(breaks, 104, &[(2, 0x30)]);
+            assert_eq!(signal(breaks, 110, &ends), [Outcome::Changed, Outcome::Changed]);
+            assert_eq!(signal(breaks, 110, &ends), [Outcome::Ignored, Outcome::Ignored]);
+            let durations: Vec<_> = breaks.iter().map(|one| one.duration).collect();
+            assert_eq!(durations, [None, Some(10_000_000), Some(6_000_000)]);
+        }
+    }
+
+    #[test]
+    fn a_section_ends_a_break_before_it_begins_the_next_and_its_first_ad() {
+        let breaks = &mut Vec::new();
+        at(breaks, 100, 1, HALF_MINUTE);
+        let outcomes = signal(breaks, 110, &[(3, 0x30), (2, 0x34), (1, 0x35)]);
+        assert!(
+            matches!(&outcomes[..], [Outcome::Changed, Outcome::Began(next), Outcome::Overlaps] if next.event == 2)
+        );
+    }
+
+    #[test]
+    fn only_an_end_that_comes_in_time_changes_the_mark_in_playlists() {
+        for (second, marked) in [(129, 29_000_000), (131, 30_000_000)] {
+            let breaks = &mut Vec::new();
+            at(breaks, 100, 1, HALF_MINUTE);
+            assert_eq!(at(breaks, second, 1, CueKind::In), "changed");
+            assert_eq!(breaks[0].marked_duration(), marked);
+        }
     }
 
     #[test]

@@ -1,18 +1,78 @@
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use axum::Router;
-use axum::routing::get;
+use axum::response::{IntoResponse as _, Redirect};
 use headwater_context::Capability;
 use headwater_context::testing::{OPERATOR, STRANGER, TestNode};
 use headwater_http::api::Api;
+use headwater_media::WallTime;
+use headwater_media::ad_break::Ad;
+use http::{StatusCode, Uri};
 use serde_json::json;
 use tokio::net::TcpListener;
+use tokio::sync::mpsc;
 
+use crate::pods::{self, PodError};
 use crate::{AdService, SCHEMA};
 
 const LIST: &str = "GET /api/v1/streams/a/b/-/interstitials";
 const ADD: &str = "POST /api/v1/streams/a/b/-/interstitials";
 const AD: &str = r#"{"duration":"30s","url":"https://ads.example/1.mp4?x"}"#;
+
+pub(crate) struct AdServer {
+    pub(crate) url: String,
+    seen: mpsc::Receiver<String>,
+}
+
+impl AdServer {
+    /// An answer that begins with `-> ` is a redirect. `/silent` never answers.
+    pub(crate) async fn start<const N: usize>(answers: [(&'static str, String); N]) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let ((sender, seen), answers) = (mpsc::channel(100), Arc::new(HashMap::from(answers)));
+        let respond = async move |uri: Uri| {
+            if let Some(tracker) = uri.to_string().strip_prefix("/seen/") {
+                sender.send(tracker.to_owned()).await.unwrap();
+            }
+            match answers.get(uri.path()).map(|text| (text, text.strip_prefix("-> "))) {
+                Some((_, Some(location))) => Redirect::to(location).into_response(),
+                Some((text, None)) => text.clone().into_response(),
+                None if uri == "/silent" => std::future::pending().await,
+                None => StatusCode::NOT_FOUND.into_response(),
+            }
+        };
+        tokio::spawn(axum::serve(listener, Router::new().fallback(respond)).into_future());
+        Self { url, seen }
+    }
+
+    fn section(&self) -> String {
+        format!("[[ads]]\nstreams = '**'\nvast = '{}/vast'", self.url)
+    }
+
+    /// The next requests below `/seen/`.
+    pub(crate) async fn seen(&mut self, count: usize) -> Vec<String> {
+        let mut seen = Vec::new();
+        while seen.len() < count {
+            seen.extend(self.seen.recv().await);
+        }
+        seen
+    }
+}
+
+pub(crate) fn inline(attributes: &str, duration: &str, file: &str) -> String {
+    format!(
+        "<Ad {attributes}><InLine><Error>/seen/inline?[ERRORCODE]</Error><Impression/><Impression> \
+         <![CDATA[ https://t.test/i?a&b ]]> </Impression><Creatives><Creative><Linear><Duration>{duration}</Duration>\
+         <TrackingEvents><Tracking event='skip'>https://t.test/s</Tracking></TrackingEvents><VideoClicks>\
+         <ClickTracking>https://t.test/c</ClickTracking></VideoClicks><MediaFiles>\
+         <MediaFile type='application/x-mpegURL'>{file}</MediaFile></MediaFiles></Linear></Creative></Creatives></InLine></Ad>"
+    )
+}
+
+pub(crate) fn vast(ads: &[String]) -> String {
+    format!("\u{feff}\n<VAST xmlns='http://www.iab.com/VAST'>{}</VAST>", ads.concat())
+}
 
 async fn start(toml: &str) -> (TestNode, Arc<AdService>) {
     let mut node = TestNode::start(&[SCHEMA], toml).await;
@@ -88,11 +148,8 @@ async fn a_wrong_break_is_refused_with_its_member() {
 
 #[tokio::test]
 async fn a_failing_ad_server_leaves_a_break_without_ads() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}/vast", listener.local_addr().unwrap());
-    let server = Router::new().route("/vast", get(async || "<html>not VAST</html>"));
-    tokio::spawn(axum::serve(listener, server).into_future());
-    let (node, _) = start(&format!("[[ads]]\nstreams = '**'\nvast = '{url}'")).await;
+    let server = AdServer::start([("/vast", "<html>not VAST</html>".into())]).await;
+    let (node, _) = start(&server.section()).await;
     let _live = node.publish("a/b").await;
     let (status, added) = node.send(OPERATOR, ADD, r#"{"duration":"30s"}"#).await;
     assert_eq!((status, &added["ads"]), (201, &json!([])));
@@ -111,4 +168,46 @@ async fn another_origins_rule_applies_and_an_unreadable_one_is_told() {
     assert!(
         ads.warnings(&new)[0].contains("an [[ads]] of node 7") && ads.warnings(&old).is_empty()
     );
+}
+
+#[tokio::test]
+async fn ads_with_long_tracking_urls_are_kept_whole_and_leave_with_their_break() {
+    let noise = |seed: u64| format!("{:016x}", seed.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+    let tracker = |number: u64| {
+        let signature: String = (number * 300..).take(300).map(noise).collect();
+        format!("<Impression>https://t.test/{signature}</Impression>")
+    };
+    let ad = |number: u64| {
+        inline(&format!("sequence='{number}'"), "00:00:05", "https://a.test/1.m3u8")
+            .replace("<Impression/>", &(number * 12..).take(12).map(tracker).collect::<String>())
+    };
+    let server = AdServer::start([("/vast", vast(&(0..6).map(ad).collect::<Vec<_>>()))]).await;
+    let (node, _) = start(&server.section()).await;
+    let _live = node.publish("a/b").await;
+    let body = json!({ "duration": "30s", "start": node.context.clock.now().0 / 1_000 + 600_000 });
+    let (_, added) = node.send(OPERATOR, ADD, &body.to_string()).await;
+    assert_eq!(added["ads"][5]["trackers"].as_array().unwrap().len(), 15);
+    assert!(node.send(OPERATOR, LIST, "").await.1["breaks"] == json!([added]));
+    let values = || node.context.cluster.view().borrow().shared_below("ad-pods/").count();
+    assert!(values() > 1);
+
+    let end =
+        format!("DELETE /api/v1/streams/a/b/-/interstitials/{}", added["id"].as_str().unwrap());
+    assert_eq!(node.send(OPERATOR, &end, "").await.0, 204);
+    assert_eq!(values(), 0);
+}
+
+#[tokio::test]
+async fn a_pod_that_no_break_names_expires_and_one_that_cannot_be_stored_is_an_error() {
+    let (node, _) = start("").await;
+    let (cluster, mut ads) = (&node.context.cluster, [Ad::default()]);
+    let pod = pods::write(cluster, &ads, WallTime(7)).await.unwrap();
+    for (now, is_kept) in [(6, true), (7, false)] {
+        pods::remove(cluster, |pod| pods::has_expired(pod, WallTime(now))).await;
+        assert_eq!(pods::read(&cluster.view().borrow(), &pod).is_ok(), is_kept);
+    }
+    cluster.shutdown().await;
+    assert!(matches!(pods::write(cluster, &ads, WallTime(7)).await, Err(PodError::Cluster(_))));
+    ads[0].link = Some("x".repeat(2 << 20));
+    assert!(matches!(pods::write(cluster, &ads, WallTime(7)).await, Err(PodError::TooLarge)));
 }

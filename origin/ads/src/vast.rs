@@ -1,185 +1,216 @@
-//! Asks an ad server for linear ads (VAST 2 to 4).
+//! Asks an ad server for linear ads, follows its wrappers, and tells it what has failed.
 
-use headwater_context::values::is_web_url;
+mod document;
+#[cfg(test)]
+mod tests;
+
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use headwater_context::xml;
+use headwater_media::WallTime;
 use headwater_media::ad_break::Ad;
 use headwater_tls::HttpsClient;
 use http::Request;
 use http::header::LOCATION;
-use roxmltree::{Document, Node};
+use http_body_util::{BodyExt as _, Limited};
+use parking_lot::Mutex;
+use tokio::time::{Instant, timeout_at};
+use url::Url;
+
+pub use self::document::fuzz_target;
+use self::document::{ADS_MAX, Content, ERROR, Offer};
 
 /// For a whole decision. Cues come about four seconds ahead.
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// Wrappers and redirects in a row, as VAST recommends.
+/// Wrappers in a row, as VAST recommends, and redirects of each request.
 const DEPTH_MAX: u32 = 5;
-const ADS_MAX: usize = 12;
-/// The events that the player library reports.
-const EVENTS: [&str; 5] = ["start", "firstQuartile", "midpoint", "thirdQuartile", "complete"];
-/// The MP4 file nearest to this height is chosen.
-const HEIGHT: u32 = 720;
+/// The wrappers that one decision follows, and the errors that it reports.
+const REQUESTS_MAX: usize = 64;
+const DOCUMENT_BYTES_MAX: usize = 2 << 20;
+/// An ad may be this much longer than what is left of its break.
+const OVERRUN_MS: u64 = 500;
 
-/// An `Ad` element: an ad, or a wrapper's trackers and the URL of more.
-type Listed = (Ad, Option<String>);
-
-/// The ads at `url`, in the order in which they play.
-pub(crate) async fn fetch(client: &HttpsClient, url: &str) -> Result<Vec<Ad>, String> {
-    let ads = tokio::time::timeout(TIMEOUT, follow(client, url, 0)).await;
-    ads.map_err(|_| format!("no answer within {TIMEOUT:?}"))?
+/// Why an ad server's answer gives no ad. No message has a URL, which may hold a secret.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum VastError {
+    #[error("the answer is not XML")]
+    NotXml,
+    #[error("the answer is not VAST")]
+    NotVast,
+    #[error("the answer is VAST 1: ask for VAST 2 to 4")]
+    Version,
+    #[error("the ad has no valid {0}")]
+    Lacks(&'static str),
+    #[error("the ad is not linear")]
+    NotLinear,
+    #[error("the ad is longer than what is left of the break")]
+    TooLong,
+    #[error("{0}")]
+    Unavailable(String),
+    #[error("there are too many wrappers")]
+    Wrappers,
+    #[error("the answer has no ad")]
+    NoAd,
+    #[error("the ad has no HLS or MP4 video")]
+    NoFile,
 }
 
-async fn follow(client: &HttpsClient, url: &str, depth: u32) -> Result<Vec<Ad>, String> {
-    if depth > DEPTH_MAX {
-        return Err(format!("more than {DEPTH_MAX} wrappers or redirects"));
-    }
-    let request = Request::get(url).body(Bytes::new()).map_err(|error| error.to_string())?;
-    let response = client.send(request).await.map_err(|error| format!("{error:#}"))?;
-    let location = response.headers().get(LOCATION).and_then(|value| value.to_str().ok());
-    match (response.status(), location) {
-        (status, Some(next)) if status.is_redirection() => {
-            return Box::pin(follow(client, next, depth + 1)).await;
+impl VastError {
+    /// VAST 4.2, §2.3.6.3.
+    fn code(&self) -> u16 {
+        match self {
+            Self::NotXml => 100,
+            Self::NotVast | Self::Lacks(_) => 101,
+            Self::Version => 102,
+            Self::NotLinear => 201,
+            Self::TooLong => 202,
+            Self::Unavailable(_) => 301,
+            Self::Wrappers => 302,
+            Self::NoAd => 303,
+            Self::NoFile => 403,
         }
-        (status, _) if !status.is_success() => return Err(format!("status {status}")),
-        _ if response.body().is_empty() => return Ok(Vec::new()),
-        _ => {}
-    }
-    let mut listed = parse(&String::from_utf8_lossy(response.body()))?;
-    // Only the first answer may branch, which bounds the number of requests.
-    let mut wrappers = 0;
-    listed.retain(|(_, next)| {
-        wrappers += usize::from(next.is_some());
-        depth == 0 || next.is_none() || wrappers == 1
-    });
-    let resolved = listed.into_iter().map(async |(ad, next)| {
-        let Some(next) = next else { return Ok(vec![ad]) };
-        let mut ads = Box::pin(follow(client, &next, depth + 1)).await?;
-        ads.iter_mut().for_each(|inner| inner.trackers.extend(ad.trackers.clone()));
-        Ok(ads)
-    });
-    let results: Vec<Result<Vec<Ad>, String>> = join_all(resolved).await;
-    // One failed wrapper does not spoil the other ads.
-    match results.iter().all(Result::is_err) {
-        true => results.into_iter().next().unwrap_or(Ok(Vec::new())),
-        false => Ok(results.into_iter().flatten().flatten().take(ADS_MAX).collect()),
     }
 }
 
-fn named<'a, 'b>(
-    node: Node<'a, 'b>,
-    name: &'static str,
-) -> impl Iterator<Item = Node<'a, 'b>> + Clone {
-    node.descendants().filter(move |element| element.tag_name().name() == name)
+fn unavailable(cause: impl std::fmt::Display) -> VastError {
+    VastError::Unavailable(format!("{cause:#}"))
 }
 
-fn url_in(node: Node<'_, '_>) -> Option<String> {
-    Some(node.text()?.trim()).filter(|url| is_web_url(url)).map(str::to_owned)
+/// The requests for one break.
+struct Decision<'a> {
+    client: &'a HttpsClient,
+    now: WallTime,
+    length_ms: u64,
+    deadline: Instant,
+    wrappers: Mutex<usize>,
+    /// The URLs that report errors.
+    reports: Mutex<Vec<String>>,
 }
 
-/// The ads of the pod, or else the first usable one.
-fn parse(text: &str) -> Result<Vec<Listed>, &'static str> {
-    let document = Document::parse(text.trim_start_matches('\u{feff}').trim_start())
-        .map_err(|_| "the answer is not XML")?;
-    if document.root_element().tag_name().name() != "VAST" {
-        return Err("the answer is not VAST");
+/// The ads at `url` that fit into a break, in the order in which they play.
+pub(crate) async fn fetch(
+    client: &HttpsClient,
+    url: &str,
+    now: WallTime,
+    length_ms: u64,
+) -> Result<Vec<Ad>, VastError> {
+    let (deadline, (wrappers, reports)) = (Instant::now() + TIMEOUT, Default::default());
+    let decision = Decision { client, now, length_ms, deadline, wrappers, reports };
+    let ads = decision.follow(url, 0).await.and_then(|ads| decision.fit(ads));
+    for url in decision.reports.into_inner() {
+        let client = client.clone();
+        tokio::spawn(async move {
+            if let Err(error) = get(&client, &url, Instant::now() + TIMEOUT).await {
+                tracing::debug!(%error, "cannot report an error to an ad server");
+            }
+        });
     }
-    let sequence = |ad: &Node<'_, '_>| ad.attribute("sequence")?.trim().parse::<u32>().ok();
-    let (mut pod, single): (Vec<_>, Vec<_>) =
-        named(document.root(), "Ad").partition(|ad| sequence(ad).is_some());
-    pod.sort_by_key(sequence);
-    let count = if pod.is_empty() { 1 } else { ADS_MAX };
-    let offered = if pod.is_empty() { single } else { pod };
-    let usable: Vec<_> = offered.iter().copied().filter_map(listed).take(count).collect();
-    if usable.is_empty() && !offered.is_empty() {
-        return Err("no ad has a duration and an HLS or MP4 file");
-    }
-    Ok(usable)
+    ads
 }
 
-fn listed(element: Node<'_, '_>) -> Option<Listed> {
-    let mut ad = Ad::default();
-    let impressions = named(element, "Impression")
-        .filter_map(|impression| Some(("impression", url_in(impression)?)));
-    let linear = named(element, "Linear").next();
-    let tracking = linear.into_iter().flat_map(|linear| named(linear, "Tracking"));
-    let tracking = tracking.filter_map(|tracker| {
-        Some((tracker.attribute("event").filter(|event| EVENTS.contains(event))?, url_in(tracker)?))
-    });
-    ad.trackers = impressions.chain(tracking).map(|(event, url)| (event.to_owned(), url)).collect();
-    if let Some(next) = named(element, "VASTAdTagURI").next() {
-        return Some((ad, Some(url_in(next)?)));
-    }
-    let linear = linear?;
-    let files = |kind: &'static str| {
-        named(linear, "MediaFile").filter(move |file| {
-            file.attribute("type")
-                .is_some_and(|media_type| media_type.to_lowercase().contains(kind))
+impl Decision<'_> {
+    /// The ads of the pod, or else of the first ad that works. Never none.
+    async fn follow(&self, url: &str, depth: u32) -> Result<Vec<Ad>, VastError> {
+        let (base, body) = get(self.client, &self.expand(url), self.deadline).await?;
+        let answer = document::parse(&xml::decode(&body), &base)?;
+        let mut results =
+            join_all(answer.pod.into_iter().map(|offer| self.resolve(offer, depth))).await;
+        for offer in answer.single {
+            if results.iter().all(Result::is_err) {
+                results.push(self.resolve(offer, depth).await);
+            }
+        }
+        // One failed ad does not spoil the others.
+        if results.iter().any(Result::is_ok) {
+            return Ok(results.into_iter().flatten().flatten().take(ADS_MAX).collect());
+        }
+        results.into_iter().next().unwrap_or_else(|| {
+            self.report(&answer.trackers, &VastError::NoAd);
+            Err(VastError::NoAd)
         })
-    };
-    let distance = |file: &Node<'_, '_>| {
-        file.attribute("height")
-            .and_then(|height| height.parse().ok())
-            .unwrap_or(0u32)
-            .abs_diff(HEIGHT)
-    };
-    ad.hls = files("mpegurl").find_map(url_in);
-    ad.mp4 = files("video/mp4").min_by_key(distance).and_then(url_in);
-    ad.link = named(linear, "ClickThrough").find_map(url_in);
-    ad.duration_ms = milliseconds(named(linear, "Duration").next()?.text()?)?;
-    (ad.hls.is_some() || ad.mp4.is_some()).then_some((ad, None))
-}
-
-/// `HH:MM:SS` or `HH:MM:SS.mmm`, up to an hour.
-fn milliseconds(text: &str) -> Option<u64> {
-    let seconds = text
-        .trim()
-        .split(':')
-        .try_fold(0.0, |sum, part| Some(sum * 60.0 + part.parse::<f64>().ok()?))?;
-    (0.1..=3_600.0).contains(&seconds).then(|| (seconds * 1e3).round() as u64)
-}
-
-/// Reads untrusted text as an ad server's answer, for fuzzing.
-pub fn fuzz_target(text: &str) {
-    drop(parse(text));
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn inline(attributes: &str, duration: &str, file: &str) -> String {
-        format!(
-            "<Ad {attributes}><InLine><Impression> <![CDATA[ https://t.test/i?a&b ]]> </Impression><Creatives><Creative><Linear>\
-             <Duration>{duration}</Duration><TrackingEvents><Tracking event=\"mute\">https://t.test/m</Tracking></TrackingEvents>\
-             <MediaFiles><MediaFile type=\"application/x-mpegURL\">{file}</MediaFile></MediaFiles></Linear></Creative></Creatives></InLine></Ad>"
-        )
     }
 
-    #[test]
-    fn a_pod_is_read_in_sequence_and_nonsense_is_refused() {
-        let vast = |ads: &[String]| {
-            parse(&format!(
-                "\u{feff}\n<VAST xmlns=\"http://www.iab.com/VAST\">{}</VAST>",
-                ads.concat()
-            ))
+    async fn resolve(&self, offer: Offer, depth: u32) -> Result<Vec<Ad>, VastError> {
+        let ads = match offer.content {
+            Ok(Content::Inline(ad)) => Ok(vec![ad]),
+            Ok(Content::Wrapper(_)) if depth >= DEPTH_MAX || !self.take_wrapper() => {
+                Err(VastError::Wrappers)
+            }
+            Ok(Content::Wrapper(next)) => Box::pin(self.follow(&next, depth + 1)).await,
+            Err(error) => Err(error),
         };
-        let good = "https://a.test/1.m3u8";
-        let ads = vast(&[
-            inline("sequence='2'", "00:01:00", good),
-            inline("", "00:00:09", good),
-            inline("sequence='1'", "00:00:05.5", good),
-        ])
-        .unwrap();
-        assert_eq!(ads.iter().map(|(ad, _)| ad.duration_ms).collect::<Vec<_>>(), [5_500, 60_000]);
-        assert_eq!(
-            ads[0].0.trackers,
-            [("impression".to_owned(), "https://t.test/i?a&b".to_owned())]
-        );
-        assert_eq!(vast(&[]), Ok(Vec::new()));
-        for (duration, file) in [("NaN", good), ("-5", good), ("00:00:05", "javascript:alert(1)")] {
-            assert!(vast(&[inline("", duration, file)]).is_err(), "{duration} {file}");
+        let mut ads = ads.inspect_err(|error| self.report(&offer.trackers, error))?;
+        for ad in &mut ads {
+            ad.trackers.extend_from_slice(&offer.trackers);
         }
-        assert!(parse("<html/>").is_err() && parse("{}").is_err());
+        Ok(ads)
     }
+
+    fn take_wrapper(&self) -> bool {
+        let mut wrappers = self.wrappers.lock();
+        *wrappers += 1;
+        *wrappers <= REQUESTS_MAX
+    }
+
+    fn fit(&self, offered: Vec<Ad>) -> Result<Vec<Ad>, VastError> {
+        let (mut ads, mut left_ms) = (Vec::new(), self.length_ms + OVERRUN_MS);
+        for ad in offered {
+            if ad.duration_ms > left_ms {
+                self.report(&ad.trackers, &VastError::TooLong);
+                continue;
+            }
+            left_ms -= ad.duration_ms;
+            ads.push(ad);
+        }
+        if ads.is_empty() { Err(VastError::TooLong) } else { Ok(ads) }
+    }
+
+    fn report(&self, trackers: &[(String, String)], error: &VastError) {
+        let urls = trackers.iter().filter(|(event, _)| event == ERROR);
+        let urls = urls.map(|(_, url)| set_macro(&self.expand(url), "ERRORCODE", error.code()));
+        let mut reports = self.reports.lock();
+        let room = REQUESTS_MAX - reports.len();
+        reports.extend(urls.take(room));
+    }
+
+    fn expand(&self, url: &str) -> String {
+        let url = set_macro(url, "BREAKMAXDURATION", self.length_ms / 1_000);
+        let url =
+            set_macro(&url, "CACHEBUSTING", format!("{:08}", self.now.micros() % 100_000_000));
+        set_macro(&url, "TIMESTAMP", self.now.to_rfc3339_millis().replace(':', "%3A"))
+    }
+}
+
+/// Some servers escape the brackets.
+fn set_macro(url: &str, name: &str, value: impl ToString) -> String {
+    let value = value.to_string();
+    url.replace(&format!("[{name}]"), &value).replace(&format!("%5B{name}%5D"), &value)
+}
+
+/// A document, with the URL that it has after redirects.
+async fn get(
+    client: &HttpsClient,
+    url: &str,
+    deadline: Instant,
+) -> Result<(Url, Bytes), VastError> {
+    let redirected = async {
+        let mut url = Url::parse(url).map_err(unavailable)?;
+        for _ in 0..=DEPTH_MAX {
+            let request = Request::get(url.as_str()).body(Bytes::new()).map_err(unavailable)?;
+            let (head, body) = client.open(request).await.map_err(unavailable)?.into_parts();
+            if head.status.is_success() {
+                let body = Limited::new(body, DOCUMENT_BYTES_MAX).collect().await;
+                return Ok((url, body.map_err(unavailable)?.to_bytes()));
+            }
+            let location = head.headers.get(LOCATION).filter(|_| head.status.is_redirection());
+            let location =
+                location.ok_or_else(|| unavailable(format!("status {}", head.status)))?;
+            url = url.join(&String::from_utf8_lossy(location.as_bytes())).map_err(unavailable)?;
+        }
+        Err(unavailable(format!("more than {DEPTH_MAX} redirects")))
+    };
+    let answer = timeout_at(deadline, redirected).await;
+    answer.map_err(|_| unavailable(format!("no answer within {TIMEOUT:?}")))?
 }
