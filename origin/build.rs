@@ -20,9 +20,10 @@ const FETCHED: [(&str, &str); 2] = [
 ];
 
 /// The library's bundles and types. They are committed, so that a build needs no npm.
-const LIBRARY: [(&str, &str); 4] = [
+const LIBRARY: [(&str, &str); 5] = [
     ("headwater.js", "dist"),
     ("sports.js", "dist"),
+    ("vendors.js", "dist"),
     ("publisher.js", "dist"),
     ("headwater.d.ts", "sdk/declarations"),
 ];

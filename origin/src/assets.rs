@@ -33,7 +33,8 @@ const POLICY: &str = "default-src 'self'; media-src 'self' blob:; worker-src 'se
                       form-action 'self'; object-src 'none'";
 
 /// The library's files, which any site may load from `/sdk/`.
-const LIBRARY: [&str; 4] = ["headwater.js", "sports.js", "publisher.js", "headwater.d.ts"];
+const LIBRARY: [&str; 5] =
+    ["headwater.js", "sports.js", "vendors.js", "publisher.js", "headwater.d.ts"];
 
 /// Pages that fail over to other nodes, and so must be allowed to connect to them.
 const FAILOVER_PAGES: [&str; 9] = [

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # The files that tools write: formatted sources, and the library's bundles and types. `lint` checks them.
 
-BUNDLES=(origin/web/dist/{headwater,sports,publisher}.js origin/web/sdk/declarations/headwater.d.ts)
+BUNDLES=(origin/web/dist/{headwater,sports,vendors,publisher}.js origin/web/sdk/declarations/headwater.d.ts)
 
 describe format '' '30 s' "Formats Rust and JavaScript, and rebuilds the library's bundles and types."
 run_format() {
@@ -15,13 +15,11 @@ run_prettier() {
     '!tests/out' "${BUNDLES[@]/#/!}"
 }
 
-# Makes each of BUNDLES in $OUT/bundles. Functions keep their names, so that stack traces can be read.
+# Makes each of BUNDLES in $OUT/bundles.
 make_bundles() {
   local made=$OUT/bundles
   rm -rf "$made"
-  "$NPM_BIN/esbuild" origin/web/sdk/{headwater,sports,publisher}.js --bundle --format=esm --charset=utf8 --minify \
-    --external:./sports.js --keep-names --line-limit=1000 --log-level=warning --outdir="$made" \
-    --banner:js="// Headwater's library. MIT OR Apache-2.0. Generated from origin/web/sdk by tests/run format." &&
+  node tests/lint/bundle.mjs "$made" &&
     "$NPM_BIN/tsc" --project tests/lint --noEmit false --declaration --emitDeclarationOnly --rootDir origin/web \
       --outDir "$made" &&
     cp origin/web/sdk/*.d.ts "$made/sdk" &&

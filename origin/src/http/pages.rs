@@ -30,6 +30,7 @@ pub(super) fn router() -> Router<Arc<Site>> {
         .route("/examples/{*page}", get(page))
         .route("/sdk/headwater.js", get(page))
         .route("/sdk/sports.js", get(page))
+        .route("/sdk/vendors.js", get(page))
         .route("/sdk/publisher.js", get(page))
         .route("/sdk/headwater.d.ts", get(page))
         .route("/assets/{*file}", get(page))

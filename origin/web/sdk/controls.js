@@ -91,6 +91,7 @@ export class Controls {
     const [host, frame] = [this.#host, this.#frame];
     for (const one of [this.#start, this.#toggle]) one.addEventListener('click', () => this.togglePlay());
     for (const one of [this.#mute, this.#unmute]) one.addEventListener('click', () => this.toggleMute());
+    this.#advert.addEventListener('click', () => this.#advert.href && this.#player?.reportAdClick());
     this.#goLive.addEventListener('click', () => this.skip(Infinity));
     this.#pip.addEventListener('click', () => this.togglePictureInPicture());
     this.#full.addEventListener('click', () => this.toggleFullscreen());

@@ -75,10 +75,10 @@ export class HttpEngine {
   async play(signal) {
     const { video } = this.#context;
     try {
-      await this.#start(signal);
+      const skd = await this.#start(signal);
       await new Promise((_, reject) => {
         this.#fail = reject;
-        new Licences(this.#context, reject).follow(signal);
+        new Licences(this.#context, reject).follow(signal, skd);
         for (const track of this.#tracks) track.run().catch(reject);
         video.addEventListener('error', () => reject(new Error(video.error?.message)), { signal });
         video.addEventListener(
@@ -110,7 +110,10 @@ export class HttpEngine {
     video.load();
   }
 
-  /** @param {AbortSignal} signal */
+  /**
+   * Returns the address of the FairPlay key.
+   * @param {AbortSignal} signal
+   */
   async #start(signal) {
     const { video, status } = this.#context;
     const { source, opened } = openMediaSource(video, signal);
@@ -152,6 +155,7 @@ export class HttpEngine {
           signal,
         ),
     );
+    return loaded[0].playlist.segments[0]?.skd;
   }
 
   /**

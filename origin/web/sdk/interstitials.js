@@ -3,6 +3,7 @@ import { cover } from './hold.js';
 import { DENIED, hasStatus, json, withQuery } from './request.js';
 import { backOff, firstOf, pause } from './waiting.js';
 
+/** @import { AdElements } from './ad-elements.js' */
 /** @import { Player } from './player.js' */
 /** @import { Ad, AdBreak } from './types.js' */
 
@@ -12,6 +13,12 @@ import { backOff, firstOf, pause } from './waiting.js';
  * @property {Ad} ad
  * @property {number} from
  * @property {number} to
+ *
+ * @typedef {object} Showing
+ * @property {Slot} slot
+ * @property {HTMLVideoElement} video
+ * @property {[string, number][]} unreported
+ * @property {boolean} [wasRefused] it is muted by the browser's will, not the viewer's
  */
 
 const AD_TICK_MS = 50;
@@ -20,6 +27,9 @@ const PRELOAD_MS = 10_000;
 const LATE_MS = 1000;
 /** Longer than the node waits. */
 const BREAKS_TIMEOUT_MS = 40_000;
+/** VAST's error codes. */
+const NOT_LOADED = 401;
+const NOT_PLAYED = 405;
 /** VAST's events, by the share of the ad that has played. Its end may be cut by a few frames. */
 const MILESTONES = { impression: 0, start: 0, firstQuartile: 0.25, midpoint: 0.5, thirdQuartile: 0.75, complete: 0.9 };
 
@@ -36,10 +46,11 @@ function slotsOf({ id, start, end, ads }) {
 export class Interstitials {
   /**
    * The ad on screen.
-   * @type {{slot: Slot, video: HTMLVideoElement, unreported: [string, number][]} | null}
+   * @type {Showing | null}
    */
   current = null;
   #player;
+  #elements;
   #emit;
   /** @type {Slot[]} */
   #slots = [];
@@ -51,9 +62,11 @@ export class Interstitials {
 
   /**
    * @param {Player} player
+   * @param {AdElements} elements
    * @param {(detail: {event: string, id: string, ad: Ad}) => void} emit
    */
-  constructor(player, emit) {
+  constructor(player, elements, emit) {
+    this.#elements = elements;
     this.#player = player;
     this.#emit = emit;
   }
@@ -106,18 +119,15 @@ export class Interstitials {
   }
 
   /** @param {Slot} slot */
-  #load({ id, ad }) {
-    const video = Object.assign(document.createElement('video'), {
-      preload: 'auto',
-      playsInline: true,
-      muted: true,
-      ariaLabel: 'Advertisement',
-    });
-    video.addEventListener('ended', () => this.#release(id));
-    video.addEventListener('error', () => {
-      this.#emit({ event: 'error', id, ad });
+  #load(slot) {
+    const [{ id, ad }, video] = [slot, this.#elements.free];
+    if (!video) return;
+    Object.assign(video, { preload: 'auto', playsInline: true, muted: true, ariaLabel: 'Advertisement' });
+    video.onended = () => this.#release(id);
+    video.onerror = () => {
+      this.report('error', slot, video.readyState ? NOT_PLAYED : NOT_LOADED);
       this.#release(id);
-    });
+    };
     video.src = ad.mp4 ?? ad.hls ?? '';
     this.#videos.set(id, video);
   }
@@ -139,28 +149,52 @@ export class Interstitials {
     Object.assign(video, { muted: stream.muted, volume: stream.volume });
     stream.muted = true;
     cover(stream, video);
-    this.#emit({ event: 'begin', id: slot.id, ad: slot.ad });
-    // The browser may not allow this element to play audio.
-    video.play().catch(() => this.#release(slot.id));
+    this.#play(this.current);
+    this.report('begin');
+  }
+
+  /**
+   * An ad that the browser does not let play with audio plays without.
+   * @param {Showing} showing
+   */
+  #play(showing) {
+    const { slot, video } = showing;
+    video.play().catch(() => {
+      if (this.current !== showing) return;
+      if (video.muted) {
+        this.report('error');
+        this.#release(slot.id);
+        return;
+      }
+      video.muted = showing.wasRefused = true;
+      this.#play(showing);
+    });
   }
 
   #reportProgress() {
     if (!this.current || this.current.video.played.length === 0) return;
-    const {
-      slot: { id, ad },
-      video,
-      unreported,
-    } = this.current;
-    while (unreported.length > 0 && unreported[0][1] <= video.currentTime / video.duration) {
-      const [[event]] = unreported.splice(0, 1);
-      this.#emit({ event, id, ad });
-      for (const [, url] of ad.trackers.filter(([name]) => name === event)) {
-        const address = url
-          .replaceAll('[CACHEBUSTING]', String(Math.floor(1e7 + Math.random() * 9e7)))
-          .replaceAll('[TIMESTAMP]', encodeURIComponent(new Date().toISOString()));
-        // Ad blockers refuse these.
-        fetch(address, { mode: 'no-cors', credentials: 'include', keepalive: true }).catch(() => {});
-      }
+    const { slot, video, unreported } = this.current;
+    while (unreported.length > 0 && unreported[0][1] <= video.currentTime / video.duration)
+      this.report(unreported.splice(0, 1)[0][0], slot);
+  }
+
+  /**
+   * Tells the page and the ad's trackers.
+   * @param {string} event
+   */
+  report(event, slot = this.current?.slot, errorCode = NOT_PLAYED) {
+    if (!slot) return;
+    this.#emit({ event, id: slot.id, ad: slot.ad });
+    /** @type {Record<string, string | number>} */
+    const macros = {
+      CACHEBUSTING: Math.floor(1e7 + Math.random() * 9e7),
+      TIMESTAMP: encodeURIComponent(new Date().toISOString()),
+      ERRORCODE: errorCode,
+    };
+    for (const [, url] of slot.ad.trackers.filter(([name]) => name === event)) {
+      const address = url.replace(/(?:\[|%5B)(\w+)(?:]|%5D)/g, (whole, name) => String(macros[name] ?? whole));
+      // Ad blockers refuse these.
+      fetch(address, { mode: 'no-cors', credentials: 'include', keepalive: true }).catch(() => {});
     }
   }
 
@@ -175,10 +209,10 @@ export class Interstitials {
     if (!isPast) this.#videos.set(id, null);
     if (this.current?.video === video) {
       this.#reportProgress();
-      const { ad } = this.current.slot;
+      const { slot, wasRefused } = this.current;
       this.current = null;
-      Object.assign(this.#player.video, { muted: video.muted, volume: video.volume });
-      this.#emit({ event: 'end', id, ad });
+      Object.assign(this.#player.video, { muted: video.muted && !wasRefused, volume: video.volume });
+      this.report('end', slot);
     }
     video.remove();
     video.removeAttribute('src');

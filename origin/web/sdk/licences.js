@@ -4,6 +4,8 @@ import { DENIED, hasStatus, messageOf, request, withQuery } from './request.js';
 import { backOff, pause } from './waiting.js';
 
 /** @import { EngineContext, LicenceServer } from './types.js' */
+/** @import { Vendor } from './vendors.js' */
+/** @typedef {{keys: MediaKeys, server: LicenceServer, vendor?: Vendor}} System */
 
 const CLEARKEY = 'org.w3.clearkey';
 /** A session for each key that may still be buffered. Devices allow only a few. */
@@ -17,7 +19,7 @@ const textOf = (bytes) => new Uint8Array(bytes).join();
 export class Licences {
   #context;
   #onFailure;
-  /** @type {Promise<{keys: MediaKeys, server: LicenceServer}> | null} */
+  /** @type {Promise<System> | null} */
   #system = null;
   /**
    * By their initialisation data, oldest first.
@@ -34,9 +36,12 @@ export class Licences {
     this.#onFailure = onFailure;
   }
 
-  /** @param {AbortSignal} signal */
-  follow(signal) {
-    this.#context.video.addEventListener('encrypted', (event) => this.#onEncrypted(event).catch(this.#onFailure), {
+  /**
+   * @param {AbortSignal} signal
+   * @param {string} [skd] the playlist's address of its FairPlay key
+   */
+  follow(signal, skd) {
+    this.#context.video.addEventListener('encrypted', (event) => this.#onEncrypted(event, skd).catch(this.#onFailure), {
       signal,
     });
     signal.addEventListener('abort', () => this.#closeSessions(0));
@@ -48,23 +53,23 @@ export class Licences {
     /** @param {string} contentType */
     const capabilities = (contentType) =>
       ['cbcs', 'cenc'].map((encryptionScheme) => ({ contentType, encryptionScheme }));
-    const wanted = [
-      {
-        initDataTypes: ['cenc', 'sinf', 'skd'],
-        videoCapabilities: capabilities('video/mp4; codecs="avc1.42E01E"'),
-        audioCapabilities: capabilities('audio/mp4; codecs="mp4a.40.2"'),
-      },
-    ];
+    const wanted = {
+      initDataTypes: ['cenc', 'sinf', 'skd'],
+      // The second is for the browser's own HLS.
+      videoCapabilities: ['video/mp4; codecs="avc1.42E01E"', 'application/vnd.apple.mpegurl'].flatMap(capabilities),
+      audioCapabilities: capabilities('audio/mp4; codecs="mp4a.40.2"'),
+    };
     const servers = { ...options.drm, [CLEARKEY]: options.drm?.[CLEARKEY] ?? {} };
     for (const [name, given] of Object.entries(servers)) {
       // A refusal means that the browser lacks this system.
-      const access = await navigator.requestMediaKeySystemAccess?.(name, wanted).catch(() => null);
+      const access = await navigator.requestMediaKeySystemAccess?.(name, [wanted]).catch(() => null);
       if (!access) continue;
       const server = typeof given === 'string' ? { url: given } : given;
       const keys = video.mediaKeys ?? (await access.createMediaKeys());
       if (server.certificate) await keys.setServerCertificate(await (await request(server.certificate)).arrayBuffer());
       await video.setMediaKeys(keys);
-      return { keys, server };
+      const special = /** @type {'playready' | 'fps' | undefined} */ (/playready|fps/.exec(name)?.[0]);
+      return { keys, server, vendor: special && (await import('./vendors.js'))[special] };
     }
     throw new PlayerError(
       'no-licence',
@@ -72,15 +77,21 @@ export class Licences {
     );
   }
 
-  /** @param {MediaEncryptedEvent} event */
-  async #onEncrypted({ initDataType, initData }) {
-    this.#system ??= this.#chooseSystem();
-    const { keys, server } = await this.#system;
-    if (!initData || this.#sessions.has(textOf(initData))) return;
-    const session = keys.createSession();
+  /**
+   * @param {MediaEncryptedEvent} event
+   * @param {string} [skd]
+   */
+  async #onEncrypted(event, skd) {
+    const { initDataType, initData } = event;
+    const system = await (this.#system ??= this.#chooseSystem());
+    const contentId = system.vendor ? system.vendor.contentId(event, PlayerError, skd) : '';
+    if (!initData || contentId === null || this.#sessions.has(textOf(initData))) return;
+    const session = system.keys.createSession();
     this.#sessions.set(textOf(initData), session);
     this.#closeSessions(SESSIONS_MAX);
-    session.addEventListener('message', ({ message }) => this.#renew(session, server, message).catch(this.#onFailure));
+    session.addEventListener('message', ({ message }) =>
+      this.#renew(session, system, { body: message, contentId }).catch(this.#onFailure),
+    );
     await session.generateRequest(initDataType, initData).catch((error) => {
       throw new PlayerError('no-licence', messageOf(error));
     });
@@ -88,15 +99,18 @@ export class Licences {
 
   /**
    * @param {MediaKeySession} session
-   * @param {LicenceServer} server
-   * @param {ArrayBuffer} body
+   * @param {System} system
+   * @param {{body: ArrayBuffer, contentId: string}} message
    */
-  async #renew(session, { url, headers }, body) {
+  async #renew(session, { server: { url, headers, getLicence }, vendor }, message) {
     const { route, stream, token } = this.#context;
     for (let tries = 1; ; tries += 1) {
       try {
         const address = url ?? withQuery(`${route.server.url}/drm/clearkey`, { stream, token: token.value });
-        await session.update(await (await request(address, { method: 'POST', headers, body })).arrayBuffer());
+        const wanted = { url: address, method: 'POST', headers, ...message };
+        vendor?.prepare(wanted);
+        const answer = await (getLicence?.(wanted) ?? (await request(wanted.url, wanted)).arrayBuffer());
+        await session.update(vendor?.licence(answer) ?? answer);
         return;
       } catch (error) {
         if (!url && hasStatus(error, ...DENIED)) throw error;

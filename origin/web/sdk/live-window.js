@@ -90,7 +90,7 @@ export class LiveWindow {
     const track = (this.#track = new Track(first, new PacedBuffer(source, first.rendition), owner, signal));
     this.#downloads.followToken(signal);
     await new Promise((_, reject) => {
-      new Licences(this.#context, reject).follow(signal);
+      new Licences(this.#context, reject).follow(signal, first.playlist.segments[0]?.skd);
       video.addEventListener('error', () => reject(new Error(video.error?.message)), { signal });
       video.addEventListener('waiting', place, { signal });
       track.run().catch(reject);

@@ -1,5 +1,6 @@
 // Plays with the browser's own HLS. It takes a single URL, so a failover needs a new start.
 import { PlayerError } from './errors.js';
+import { Licences } from './licences.js';
 import { withQuery } from './request.js';
 import { nextEvent } from './waiting.js';
 
@@ -34,7 +35,10 @@ export class NativeEngine {
     await route.request(token ? `${path}?${new URLSearchParams({ token })}` : path, { signal });
     video.src = withQuery(route.server.url + path, { token });
     this.#context.resume();
-    const event = await nextEvent(video, ['ended', 'error'], signal);
+    const event = await new Promise((resolve, reject) => {
+      new Licences(this.#context, reject).follow(signal);
+      nextEvent(video, ['ended', 'error'], signal).then(resolve, reject);
+    });
     if (event === 'ended') throw new PlayerError('stream-ended');
     if (event === 'error') throw new Error(video.error?.message || 'the browser’s HLS player has failed');
   }

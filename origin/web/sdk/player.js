@@ -4,6 +4,7 @@ import { formatCmcd } from './cmcd.js';
 import { DataFeed, isText } from './data.js';
 import { PlayerError, REFUSALS, explain } from './errors.js';
 import { Hold } from './hold.js';
+import { AdElements } from './ad-elements.js';
 import { Interstitials } from './interstitials.js';
 import { KIT } from './kit.js';
 import { matchLanguage } from './language.js';
@@ -86,6 +87,7 @@ export class Player extends PlayerBase {
   #slate;
   /** @type {Interstitials | null} */
   #interstitials = null;
+  #adElements = new AdElements();
   /** @type {AbortController | null} */
   #run = null;
   /** @type {Engine | null} */
@@ -135,6 +137,11 @@ export class Player extends PlayerBase {
   get ad() {
     const current = this.#interstitials?.current;
     return current ? { ...current.slot.ad, video: current.video } : null;
+  }
+
+  /** Tells the ad server that the viewer has followed the `link` of the ad on screen. */
+  reportAdClick() {
+    this.#interstitials?.report('click');
   }
 
   get running() {
@@ -359,6 +366,9 @@ export class Player extends PlayerBase {
     }
     const run = new AbortController();
     this.#run = run;
+    this.#adElements.unlock();
+    for (const gesture of ['click', 'keydown'])
+      document.addEventListener(gesture, () => this.#adElements.unlock(), { capture: true, signal: run.signal });
     this.error = null;
     this.#tally = new Tally();
     this.#setState('connecting');
@@ -557,7 +567,7 @@ export class Player extends PlayerBase {
     if (angles?.length || captions?.languages?.length || captions?.channels?.length)
       this.#loadSports().catch(console.warn);
     if (!this.#status.hasAds || this.recorded || this.#interstitials) return;
-    this.#interstitials = new Interstitials(this, (detail) => this.#emit('ad', detail));
+    this.#interstitials = new Interstitials(this, this.#adElements, (detail) => this.#emit('ad', detail));
     this.#interstitials.follow(stream, signal);
   }
 

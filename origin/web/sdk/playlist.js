@@ -25,6 +25,7 @@
  * @property {boolean} isIndependent
  * @property {boolean} isComplete
  * @property {boolean} isGap
+ * @property {string} skd the address of its FairPlay key, if it has one
  *
  * @typedef {{segments: Segment[], isComplete: boolean}} Listing
  *
@@ -113,7 +114,7 @@ export function parseRecorded(text, path) {
 export function parsePlaylist(text) {
   /** @type {Playlist} */
   const playlist = { segments: [], next: null, edge: 0, partMs: 0, segmentMs: 0, others: [] };
-  let [seq, init] = [0, ''];
+  let [seq, init, skd] = [0, '', ''];
   for (const line of text.split(/\r?\n/)) {
     const [, tag, value] = /^#(?:EXT-X-)?([A-Z-]+):?(.*)/.exec(line) ?? [];
     const segment = playlist.segments.at(-1);
@@ -121,6 +122,7 @@ export function parsePlaylist(text) {
     else if (tag === 'TARGETDURATION') playlist.segmentMs = Number(value) * 1000;
     else if (tag === 'PART-INF') playlist.partMs = Number(attribute(line, 'PART-TARGET')) * 1000;
     else if (tag === 'MAP') init = attribute(line, 'URI');
+    else if (line.includes('"skd:')) skd = attribute(line, 'URI');
     else if (tag === 'RENDITION-REPORT') playlist.others.push(attribute(line, 'URI').split('/')[1]);
     else if (tag === 'PRELOAD-HINT' && attribute(line, 'TYPE') === 'PART') {
       const [hinted, part] = attribute(line, 'URI').split('.').map(Number);
@@ -131,6 +133,7 @@ export function parsePlaylist(text) {
       playlist.segments.push({
         seq,
         init,
+        skd,
         wall: playlist.edge,
         uri: '',
         durationMs: 0,

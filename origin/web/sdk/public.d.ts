@@ -23,6 +23,7 @@ export type {
   BidSource,
   CaptionTrack,
   DataEvent,
+  LicenceRequest,
   LicenceServer,
   Lot,
   MediaStats,

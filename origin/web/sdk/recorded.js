@@ -118,7 +118,7 @@ export class RecordedEngine {
     source.duration = Infinity;
     for (const lane of this.#lanes) lane.buffer = new TrackBuffer(source, this.#renditionOf(lane));
     await new Promise((_, reject) => {
-      new Licences(this.#context, reject).follow(signal);
+      new Licences(this.#context, reject).follow(signal, this.#segmentOf(this.#lanes[0]).skd);
       video.addEventListener('error', () => reject(new Error(video.error?.message)), { signal });
       video.addEventListener('waiting', () => this.#place(), { signal });
       this.#loadAll(signal)

@@ -144,11 +144,23 @@ export interface RunningReplay {
 
 export type Kit = typeof KIT;
 
+export interface LicenceRequest {
+  url: string;
+  headers?: Record<string, string>;
+  /** The challenge, without PlayReady's envelope. */
+  body: ArrayBuffer;
+  /** With FairPlay, what follows `skd://` in the playlist. */
+  contentId: string;
+}
+
 export interface LicenceServer {
+  /** With FairPlay it may contain `[CONTENT_ID]`. */
   url?: string;
   headers?: Record<string, string>;
   /** The URL of the server's certificate, which FairPlay needs. */
   certificate?: string;
+  /** Gets a licence in place of the library, from a server that wants another form of request. */
+  getLicence?(request: LicenceRequest): Promise<ArrayBuffer>;
 }
 
 export interface PlayerOptions {

@@ -175,7 +175,7 @@ async fn every_entry_answers_each_kind_of_token_as_the_manual_says() {
 }
 
 /// The same for everybody, and nothing about any stream or client.
-const PUBLIC: [&str; 17] = [
+const PUBLIC: [&str; 18] = [
     "/",
     "/recordings",
     "/steering.json",
@@ -189,6 +189,7 @@ const PUBLIC: [&str; 17] = [
     "/examples/{*page}",
     "/sdk/headwater.js",
     "/sdk/sports.js",
+    "/sdk/vendors.js",
     "/sdk/publisher.js",
     "/sdk/headwater.d.ts",
     "/publish/{*stream}",

@@ -109,6 +109,10 @@ type Segment = {
 	isIndependent: boolean;
 	isComplete: boolean;
 	isGap: boolean;
+	/**
+	 * the address of its FairPlay key, if it has one
+	 */
+	skd: string;
 };
 type Listing = {
 	segments: Segment[];
@@ -379,8 +383,11 @@ declare class Licences {
 	 * @param {(error: unknown) => void} onFailure
 	 */
 	constructor(context: EngineContext, onFailure: (error: unknown) => void);
-	/** @param {AbortSignal} signal */
-	follow(signal: AbortSignal): void;
+	/**
+	 * @param {AbortSignal} signal
+	 * @param {string} [skd] the playlist's address of its FairPlay key
+	 */
+	follow(signal: AbortSignal, skd?: string): void;
 	#private;
 }
 declare class TrackBuffer {
@@ -695,11 +702,22 @@ export interface RunningReplay {
 	video: HTMLVideoElement;
 }
 type Kit = typeof KIT;
+export interface LicenceRequest {
+	url: string;
+	headers?: Record<string, string>;
+	/** The challenge, without PlayReady's envelope. */
+	body: ArrayBuffer;
+	/** With FairPlay, what follows `skd://` in the playlist. */
+	contentId: string;
+}
 export interface LicenceServer {
+	/** With FairPlay it may contain `[CONTENT_ID]`. */
 	url?: string;
 	headers?: Record<string, string>;
 	/** The URL of the server's certificate, which FairPlay needs. */
 	certificate?: string;
+	/** Gets a licence in place of the library, from a server that wants another form of request. */
+	getLicence?(request: LicenceRequest): Promise<ArrayBuffer>;
 }
 export interface PlayerOptions {
 	/** `https://HOST/STREAM`, or the address of a recording or a clip. */
@@ -1281,6 +1299,8 @@ export class Player extends Player_base {
 			string
 		][];
 	} | null;
+	/** Tells the ad server that the viewer has followed the `link` of the ad on screen. */
+	reportAdClick(): void;
 	get running(): boolean;
 	/** The capture time of the frame on screen, in milliseconds since 1970 by the stream's clock. */
 	get mediaTime(): number | null;

@@ -1,0 +1,30 @@
+// Bundles the library into the folder that is named. Functions keep their names, so that stack traces can be read.
+import { build, transform } from 'esbuild';
+
+/** The modules that export only style sheets, which are minified too. */
+const styles = {
+  name: 'styles',
+  setup(bundler) {
+    bundler.onLoad({ filter: /\/style\.js$/ }, async ({ path }) => {
+      const sheets = Object.entries(await import(path)).map(async ([name, css]) => {
+        const { code } = await transform(css, { loader: 'css', minify: true });
+        return `export const ${name} = ${JSON.stringify(code)};`;
+      });
+      return { contents: (await Promise.all(sheets)).join('\n') };
+    });
+  },
+};
+
+await build({
+  entryPoints: ['headwater', 'sports', 'vendors', 'publisher'].map((name) => `origin/web/sdk/${name}.js`),
+  external: ['./sports.js', './vendors.js'],
+  outdir: process.argv[2],
+  bundle: true,
+  format: 'esm',
+  charset: 'utf8',
+  minify: true,
+  keepNames: true,
+  logLevel: 'warning',
+  banner: { js: "// Headwater's library. MIT OR Apache-2.0. Generated from origin/web/sdk by tests/run format." },
+  plugins: [styles],
+});
