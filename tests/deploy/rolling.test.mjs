@@ -7,7 +7,7 @@ import path from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { launch, open, waitForFrames } from '../e2e/lib/browser.mjs';
-import { BINARY, ports } from '../e2e/lib/node.mjs';
+import { BINARY, FAVOUR, ports } from '../e2e/lib/node.mjs';
 import { Program } from '../e2e/lib/processes.mjs';
 import { OUT, report, until } from '../e2e/lib/wait.mjs';
 import { Pods } from './pods.mjs';
@@ -134,7 +134,9 @@ function recordFreezes() {
   video.requestVideoFrameCallback(onFrame);
 }
 
-test('a rolling upgrade keeps the majority, and no viewer’s video stands for more than a second', async (t) => {
+let freezes;
+
+test('a rolling upgrade keeps the majority and all viewers', async (t) => {
   const [origins, relays, done] = [[], [], new AbortController()];
   const settings = (more) =>
     Object.fromEntries(Object.entries(more).map(([key, value]) => [`HEADWATER_CLUSTER__${key}`, value]));
@@ -169,7 +171,9 @@ test('a rolling upgrade keeps the majority, and no viewer’s video stands for m
   await until('the stream is live', () => origins[0].api(`/api/v1/streams/${STREAM}`), 60_000);
 
   const figures = path.join(OUT, 'rolling-viewers.json');
-  const viewers = new Program('rolling-viewers', LOADTEST, [
+  // It stands for 48 devices. With only a process's share of a busy machine, their handshakes would wait for each other.
+  const viewers = new Program('rolling-viewers', FAVOUR, [
+    LOADTEST,
     'view',
     '--stream',
     STREAM,
@@ -210,7 +214,7 @@ test('a rolling upgrade keeps the majority, and no viewer’s video stands for m
   await publishing;
   const [whep, hls] = JSON.parse(fs.readFileSync(figures, 'utf8')).viewers;
   // An HLS viewer's buffer covers a gap between its parts.
-  const freezes = {
+  freezes = {
     browser: { webrtc, http: byHttp },
     generated: { whep: whep.counts.longest_gap_us / 1000, hls: hls.hls.stalls.max_ms ?? 0 },
   };
@@ -225,8 +229,8 @@ test('a rolling upgrade keeps the majority, and no viewer’s video stands for m
   pods.replace(origins[1]);
   await untilAvailable(origins[1]);
   await until('an origin with a new disk has replaced itself', isWhole);
-  assert.ok(
-    Math.max(...Object.values(freezes).flatMap(Object.values)) < FREEZE_MAX_MS,
-    'the majority held, but video froze: see the figures above',
-  );
+});
+
+test('during it, no viewer’s video stands for more than a second', () => {
+  assert.ok(Math.max(...Object.values(freezes).flatMap(Object.values)) < FREEZE_MAX_MS, JSON.stringify(freezes));
 });

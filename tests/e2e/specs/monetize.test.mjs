@@ -33,8 +33,8 @@ function answerAds({ url }) {
   }
   if (url === '/inline') {
     return {
-      body: `<VAST version="4.2"><Ad><InLine><Impression>${at}/seen/impression</Impression><Creatives><Creative><Linear><Duration>00:00:04</Duration>
-      <TrackingEvents>${['start', 'midpoint', 'complete'].map(track).join('')}</TrackingEvents><VideoClicks><ClickThrough>${at}/shop</ClickThrough></VideoClicks>
+      body: `<VAST version="4.2"><Ad><InLine><Impression>${at}/seen/impression</Impression><Error>${at}/seen/error-[ERRORCODE]</Error><Creatives><Creative><Linear><Duration>00:00:04</Duration>
+      <TrackingEvents>${['start', 'midpoint', 'complete'].map(track).join('')}</TrackingEvents><VideoClicks><ClickThrough>${at}/shop</ClickThrough><ClickTracking>${at}/seen/click</ClickTracking></VideoClicks>
       <MediaFiles><MediaFile type="application/x-mpegURL">${at}/ad.m3u8</MediaFile><MediaFile type="video/mp4">${at}/ad.mp4</MediaFile></MediaFiles>
       </Linear></Creative></Creatives></InLine></Ad></VAST>`,
     };
@@ -123,7 +123,7 @@ print(cue.encode())`),
     ['cues/sections', 'cues/ffmpeg'].map(async (stream) => {
       const playlist = await until(`the break of ${stream} is over`, async () => {
         const text = await downloadText(`${fixture.node.url}/hls/${stream}/-/video/index.m3u8`);
-        return /SCTE35-IN[^]*#EXTINF:0\.5/.test(text) && text;
+        return /#EXTINF:0\.5[^]*SCTE35-IN/.test(text) && text;
       });
       const ranges = [
         ...playlist.matchAll(/DATERANGE:ID="([^"]+)",START-DATE="([^"]+)",[A-Z-]+=([\d.]+),SCTE35-\w+=0x(\w+)/g),
@@ -136,7 +136,9 @@ print(cue.encode())`),
         ],
       );
       // The segment before the splice has 37 frames.
-      const [, date] = /#EXTINF:1\.233\d+,\n.*\n#EXT-X-PROGRAM-DATE-TIME:(.*)/.exec(playlist);
+      const [, date] = /#EXTINF:1\.233\d+,\n.*\n#EXT-X-PROGRAM-DATE-TIME:(.*)\n.*SCTE35-OUT.*\n#EXT-X-CUE-OUT:/.exec(
+        playlist,
+      );
       assert.ok(Math.abs(Date.parse(date) - Date.parse(ranges[0][2])) <= 1, `${date} and ${ranges[0][2]}`);
       const manifest = await downloadText(`${fixture.node.url}/dash/${stream}/manifest.mpd`);
       assert.ok(manifest.includes(`<Binary>${out.toString('base64')}</Binary>`), manifest);
@@ -166,6 +168,14 @@ test('hls.js and the library play a break’s ad, and return to the live edge', 
   await until('hls.js plays', () => page.evaluate(() => window.counts().video > 30));
   const before = await behind();
 
+  await library.evaluate(() => {
+    const { element } = window.playerOf();
+    document.addEventListener('click', (event) => event.preventDefault());
+    element.addEventListener(
+      'ad',
+      ({ detail }) => detail.event === 'midpoint' && element.shadowRoot.querySelector('.advert').click(),
+    );
+  });
   const route = '/api/v1/streams/ads/show/-/interstitials';
   const added = await (await send(origin, 'POST', route, { duration: '5s' })).json();
   assert.equal(added.ads.length, 1);
@@ -194,7 +204,7 @@ test('hls.js and the library play a break’s ad, and return to the live edge', 
       .filter(({ url }) => url.startsWith('/seen/'))
       .map(({ url }) => url.slice(6))
       .sort(),
-    ['complete', 'impression', 'midpoint', 'start', 'wrapper'],
+    ['click', 'complete', 'impression', 'midpoint', 'start', 'wrapper'],
   );
 
   // A slow or broken ad server leaves a break without ads.
@@ -205,6 +215,48 @@ test('hls.js and the library play a break’s ad, and return to the live edge', 
     assert.equal((await send(origin, 'DELETE', `${route}/${empty.id}`)).status, 204);
   }
   assert.equal((await origin.api(route)).breaks.length, 1);
+
+  fixture.vast = () => ({ body: answerAds({ url: '/inline' }).body.replace('ad.mp4', 'missing.mp4') });
+  await send(origin, 'POST', route, { duration: '5s' });
+  await until('a file that does not load is reported', () => ads.requests.some(({ url }) => url === '/seen/error-401'));
+});
+
+/** Runs in the page. It plays at a click, and logs its ads: a test that looked into the page would be a gesture too. */
+async function playAtClick(node) {
+  const { Player } = await import(`${node}/sdk/headwater.js`);
+  const player = new Player(document.querySelector('video'), { src: `${node}/ads/gesture` });
+  const note = (event) => console.log(event, (player.ad ?? player).video.muted ? 'muted' : 'audible');
+  player.addEventListener('ad', ({ detail }) => note(detail.event));
+  setInterval(() => player.state === 'playing' && !navigator.userActivation.isActive && note('idle'), 200);
+  document.querySelector('button').onclick = () => player.play();
+  document.querySelector('button').disabled = false;
+}
+
+test('ads have audio in a browser that wants a gesture for each element, and play without if it refuses', async (t) => {
+  const { origin, node, ads, players } = fixture;
+  const browser = await launch({ flags: ['--autoplay-policy=user-gesture-required'] });
+  const encoder = publishRtmp('ads-gesture', origin, 'ads/gesture', SMALL);
+  t.after(() => Promise.all([browser.close(), encoder.kill()]));
+  await origin.live('ads/gesture');
+  const html = `<video></video><button disabled>Play</button><script>(${playAtClick})('${node.url}')</script>`;
+  // The second browser takes `load` for no leave to play.
+  const logs = await Promise.all(
+    ['', 'HTMLMediaElement.prototype.load = () => {}'].map(async (script, at) => {
+      const url = `${players.url}/site?${new URLSearchParams({ html })}`;
+      const [page, log] = [await open(browser, `ads-gesture-${at}`, url, { before: script }), []];
+      page.on('console', (message) => log.push(message.text()));
+      await page.click('button');
+      await until('the gesture is over', () => log.includes('idle audible'));
+      return log;
+    }),
+  );
+  const body = { duration: '4s', start: Date.now() + 1000, mp4: `${ads.url}/ad.mp4` };
+  await send(origin, 'POST', '/api/v1/streams/ads/gesture/-/interstitials', body);
+  await until('the ads have ended', () => logs.every((log) => log.some((line) => line.startsWith('end'))));
+  assert.deepEqual(
+    logs.map((log) => log.filter((line) => /^(impression|end|error) /.test(line)).join()),
+    ['impression audible,end audible', 'impression muted,end audible'],
+  );
 });
 
 test('a product is shown beside the video', async (t) => {

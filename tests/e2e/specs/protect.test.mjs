@@ -8,35 +8,25 @@ import { publishRtmp } from '../lib/encoders.mjs';
 import { eventOf, openSite } from '../lib/library.mjs';
 import { startNode } from '../lib/node.mjs';
 import { openPlayer, servePlayers } from '../lib/players.mjs';
+import { firstSegment } from '../lib/segments.mjs';
 import { checksums, download, downloadText, scratchFolder, send, serve } from '../lib/services.mjs';
+import { KEY, answerCpix } from '../lib/speke.mjs';
 import { STATIC_FFMPEG } from '../lib/tools.mjs';
 import { until } from '../lib/wait.mjs';
 
-const [KEY_ID, KEY] = ['00112233445566778899aabbccddeeff', '0f0e0d0c0b0a09080706050403020100'];
+const KEY_ID = '00112233445566778899aabbccddeeff';
 const SMALL = { size: '320x180', gop: 30, more: ['-b:v', '300k'] };
 /** Players decode more slowly than real time on a busy machine. */
 const PERIODS_TIMEOUT_MS = 90_000;
 const fixture = { keyAnswer: null };
 const folder = scratchFolder();
 
-/** Fills in a CPIX request. */
-function answerCpix({ body }) {
-  const secret = `<cpix:Data><pskc:Secret><pskc:PlainValue>${Buffer.from(KEY, 'hex').toString('base64')}</pskc:PlainValue></pskc:Secret></cpix:Data>`;
-  const fairPlay = Buffer.from('#EXT-X-KEY:METHOD=SAMPLE-AES,URI="skd://vendor.test/42"').toString('base64');
-  return (
-    fixture.keyAnswer ?? {
-      body: body
-        .replace(/(<cpix:ContentKey [^>]*)\/>/, `$1>${secret}</cpix:ContentKey>`)
-        .replace(
-          /(systemId="94ce[^>]*><cpix:HLSSignalingData playlist="media")\/>/,
-          `$1>${fairPlay}</cpix:HLSSignalingData>`,
-        ),
-    }
-  );
-}
-
 before(async () => {
-  [fixture.browser, fixture.players, fixture.keys] = await Promise.all([launch(), servePlayers(), serve(answerCpix)]);
+  [fixture.browser, fixture.players, fixture.keys] = await Promise.all([
+    launch(),
+    servePlayers(),
+    serve((request) => fixture.keyAnswer ?? answerCpix(request)),
+  ]);
   fixture.access = await serve(({ body }) => ({
     status: JSON.parse(body).action === 'publish' || JSON.parse(body).token === 'paid' ? 200 : 403,
   }));
@@ -66,15 +56,6 @@ async function publish(t, stream, options = SMALL) {
   await fixture.origin.live(stream);
 }
 
-/** A rendition's init section and first complete segment, as one file. */
-async function firstSegment(node, stream, rendition) {
-  const base = `${node.url}/hls/${stream}/-/${rendition}/`;
-  const names = await until('a segment', async () =>
-    /MAP:URI="([^"]+)"[^]*?\n(\d+\.m4s)/.exec(await downloadText(`${base}index.m3u8`))?.slice(1),
-  );
-  return Buffer.concat(await Promise.all(names.map((name) => download(base + name))));
-}
-
 for (const scheme of ['cbcs', 'cenc']) {
   test(`${scheme} plays through key rotations in hls.js, Shaka and the library, from a relay`, async (t) => {
     const stream = `rotating/${scheme}`;
@@ -94,15 +75,8 @@ for (const scheme of ['cbcs', 'cenc']) {
       });
       await page.evaluate(
         ([player, source, licenseUrl]) => {
-          const generateRequest = (type, data, { decryptdata }) => ({
-            initDataType: 'webm',
-            initData: decryptdata.keyId,
-          });
-          window.hlsConfig = { emeEnabled: true, drmSystems: { 'org.w3.clearkey': { licenseUrl, generateRequest } } };
-          window.shakaConfig = {
-            drm: { servers: { 'org.w3.clearkey': licenseUrl } },
-            manifest: { ignoreDrmInfo: source.endsWith('m3u8') },
-          };
+          window.hlsConfig = { emeEnabled: true, drmSystems: { 'org.w3.clearkey': { licenseUrl } } };
+          window.shakaConfig = { drm: { servers: { 'org.w3.clearkey': licenseUrl } } };
           return window.play(player, source);
         },
         [name, address, licences],
