@@ -382,6 +382,7 @@ async fn start(inner: &Arc<Inner>, queues: Option<InboundQueues>) {
         // A single-node cluster must list its node by the time `open` returns.
         registration::register(inner, &info).await;
     }
+    let incarnation = info.incarnation;
     spawn(inner, registration::run(inner.clone(), info));
     spawn(inner, faults::run(inner.clone()));
     spawn(inner, renewal::run(inner.clone()));
@@ -389,7 +390,7 @@ async fn start(inner: &Arc<Inner>, queues: Option<InboundQueues>) {
     if inner.raft().is_some() {
         spawn(inner, members::run(inner.clone()));
         spawn(inner, versions::enforce(inner.clone()));
-        spawn(inner, super::reachable::watch_name(inner.clone()));
+        spawn(inner, super::reachable::watch(inner.clone(), incarnation));
     }
 }
 

@@ -12,11 +12,13 @@ use std::time::Duration;
 use super::{Cluster, Inner};
 use crate::command::{NodeState, Role};
 use crate::endpoint::Alpn;
+use crate::id::Incarnation;
 use crate::state::NodeRecord;
 
 /// Twice the time for which Kubernetes caches a name. One that leads elsewhere after that is a proxy's.
 const NAME_WAIT_MAX: Duration = Duration::from_secs(60);
 const LOOKUP_INTERVAL: Duration = Duration::from_millis(500);
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Each flag is set once: a later failure of another node must not take this one out of service.
 #[derive(Default)]
@@ -30,17 +32,21 @@ impl Cluster {
     #[doc(hidden)]
     #[must_use]
     pub fn unreachable_reason(&self) -> Option<String> {
-        let was_reachable = &self.inner.reachability.was_reachable;
-        if self.role() == Role::Relay || was_reachable.load(Ordering::Relaxed) {
-            return None;
-        }
-        let reason = self.inner.unreachable_reason();
-        was_reachable.fetch_or(reason.is_none(), Ordering::Relaxed);
-        reason
+        (self.role() == Role::Origin).then(|| self.inner.check_reachable())?
     }
 }
 
 impl Inner {
+    fn check_reachable(&self) -> Option<String> {
+        let was_reachable = &self.reachability.was_reachable;
+        if was_reachable.load(Ordering::Relaxed) {
+            return None;
+        }
+        let reason = self.unreachable_reason();
+        was_reachable.fetch_or(reason.is_none(), Ordering::Relaxed);
+        reason
+    }
+
     fn unreachable_reason(&self) -> Option<String> {
         let (view, inbound) = (self.view(), self.registry()?.inbound());
         let is_peer = |node: &&NodeRecord| {
@@ -66,8 +72,22 @@ impl Inner {
     }
 }
 
+/// Notes when the origin has become reachable, even if nobody asks before another one fails.
+pub(super) async fn watch(cluster: Arc<Inner>, incarnation: Incarnation) {
+    wait_for_name(&cluster).await;
+    let has_joined = || {
+        cluster
+            .view()
+            .node(cluster.identity.node())
+            .is_some_and(|own| own.info.incarnation == incarnation)
+    };
+    while !has_joined() || cluster.check_reachable().is_some() {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+    }
+}
+
 /// Waits until the advertised name leads to this node. Relays know no other path to it.
-pub(super) async fn watch_name(cluster: Arc<Inner>) {
+async fn wait_for_name(cluster: &Inner) {
     let listen = cluster.options.endpoint.as_ref().map(|endpoint| endpoint.listen.ip());
     let is_name = cluster.address.parse::<SocketAddr>().is_err();
     if let Some(own) = listen.filter(|own| is_name && !own.is_unspecified()) {
