@@ -86,6 +86,31 @@ pub(super) fn subsamples(protected: &[Range<usize>], size: usize) -> Vec<(u16, u
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::codec::InBandSets as _;
+    use crate::codec::h264::ParameterSets;
+    use crate::codec::testing::{h264_sets, hex};
+
+    #[test]
+    fn sixty_four_bytes_stay_clear_in_the_fixed_layout_and_before_an_unreadable_header() {
+        let mut sets = ParameterSets::default();
+        for set in [h264_sets(false)[0].clone(), hex("68ce3880")] {
+            sets.observe(&set).unwrap();
+        }
+        let codec = Codec::H264(sets.config().unwrap().unwrap());
+        let slice = |header, size: u8| {
+            [vec![0, 0, 0, size], hex(header), vec![0x55; usize::from(size) - 4]].concat()
+        };
+        // The third names a picture parameter set that does not exist.
+        let sample =
+            [slice("6588840f", 100), slice("6588840f", 79), slice("6588410f", 100)].concat();
+        let protected = |layout, scheme| {
+            let ranges = ProtectedRanges::new(&codec, layout).of(&sample, scheme).unwrap();
+            ranges.iter().map(Range::len).collect::<Vec<_>>()
+        };
+        assert_eq!(protected(Layout::AfterHeader, Scheme::Cbcs), [96, 75, 36]);
+        assert_eq!(protected(Layout::Fixed, Scheme::Cbcs), [36, 36]);
+        assert_eq!(protected(Layout::Fixed, Scheme::Cenc), [32, 32]);
+    }
 
     #[test]
     fn subsamples_cover_a_sample_whatever_is_clear() {

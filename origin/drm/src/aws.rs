@@ -11,7 +11,7 @@ use tokio::sync::OnceCell;
 
 /// Half of the time for a key, so that the message names the right cause.
 const CREDENTIALS_TIMEOUT: Duration = Duration::from_secs(2);
-const NO_CREDENTIALS: &str = "the origin has no AWS credentials for the key server: set \
+const NO_CREDENTIALS: &str = "the origin has no AWS credentials that it can use, and its log says why: set \
     AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or give it a role";
 
 /// Has the credentials that recordings use too: from the environment, or of the pod's, task's or machine's role.
@@ -43,7 +43,8 @@ impl Signer {
         // The authorizer panics on what fits no URL or header.
         url::Url::parse(&request.uri().to_string())?;
         for text in credential.token.iter().chain([&credential.key_id]) {
-            HeaderValue::from_str(text)?;
+            let is_plain = HeaderValue::from_str(text).is_ok();
+            anyhow::ensure!(is_plain, "the key's id or the session token has a line break in it");
         }
         let body = request.body().clone();
         let mut request = request.map(HttpRequestBody::from);

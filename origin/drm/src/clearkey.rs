@@ -111,13 +111,12 @@ async fn licence(
                 .retry_after(2)
         })?;
         keys.push(WebKey::of(&key));
-        // hls.js asks with the id in whichever part it has appended last, which at a rotation may be
-        // that of the other period.
-        for other in drm.keys.neighbours(&wanted.stream, &id, context.clock.now()).await {
-            if is_live(drm, &wanted, &other.encryption.id) == is_of_live_stream {
-                unasked.push(WebKey::of(&other));
-            }
-        }
+        // hls.js asks with the id in whichever part it has appended last, but may wait for any other key
+        // of its playlist.
+        let needs_same_right = |other: &[u8; 16]| is_live(drm, &wanted, other) == is_of_live_stream;
+        let others =
+            drm.keys.neighbours(&wanted.stream, &id, context.clock.now(), needs_same_right).await;
+        unasked.extend(others.iter().map(|other| WebKey::of(other)));
     }
     for key in unasked {
         if !keys.contains(&key) {

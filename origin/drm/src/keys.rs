@@ -25,6 +25,7 @@ use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::OnceCell;
+use tokio::time::{Instant, timeout_at};
 
 use crate::config::{KeySupply, KeySystem};
 use crate::enforce::{EndRequest, Packaged};
@@ -42,8 +43,9 @@ const BY_ID: Duration = Duration::from_millis(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// Attempts to get the next period's key in advance, spread over the current period.
 const PREFETCH_ATTEMPTS: u32 = 4;
-/// How long a licence waits for each key that was not asked for.
-const NEIGHBOUR_TIMEOUT: Duration = Duration::from_millis(500);
+/// Keys on each side of the one that a licence is asked for: two minutes of the shortest periods.
+const NEIGHBOURS_MAX: u64 = 24;
+const NEIGHBOURS_TIMEOUT: Duration = Duration::from_secs(1);
 
 const FOREIGN_KEY: &str = "this key was made by another cluster, whose key material this one does \
     not have: restore that cluster from its backup";
@@ -168,27 +170,32 @@ impl ContentKeys {
             .filter(|candidate| is_allowed && candidate.key_id() == *id)
     }
 
-    /// The keys of the periods before and after that of a rotating key, as far as licences may have them.
+    /// The keys of the periods around that of a rotating key, nearest first, as far as licences may have them.
     pub(crate) async fn neighbours(
         &self,
         stream: &StreamName,
         id: &[u8; 16],
         now: WallTime,
+        is_allowed: impl Fn(&[u8; 16]) -> bool,
     ) -> Vec<Arc<Key>> {
         let rotating = self.rules.protection(stream).filter(|(terms, _)| !terms.rotate.is_zero());
         let Some((terms, _)) = rotating else { return Vec::new() };
         let own = key_ids::earliest(id).div_ceil(terms.rotate.as_millis().max(1) as u64);
-        let mut keys = Vec::new();
-        for period in [own.wrapping_sub(1), own + 1] {
-            if period > terms.period(now) + 1 {
+        let (mut keys, deadline) = (Vec::new(), Instant::now() + NEIGHBOURS_TIMEOUT);
+        for period in (1..=NEIGHBOURS_MAX).flat_map(|apart| [own.wrapping_sub(apart), own + apart])
+        {
+            let request = KeyRequest {
+                stream: stream.clone(),
+                terms: terms.clone(),
+                period,
+                is_for_licence: false,
+            };
+            if period > terms.period(now) + 1 || !is_allowed(&request.key_id()) {
                 continue;
             }
-            let (stream, terms) = (stream.clone(), terms.clone());
-            let request = KeyRequest { stream, terms, period, is_for_licence: false };
             // `get` logs a failure, and a licence is of use without them.
-            if let Ok(Ok(key)) = tokio::time::timeout(NEIGHBOUR_TIMEOUT, self.get(&request)).await {
-                keys.push(key);
-            }
+            let Ok(Ok(key)) = timeout_at(deadline, self.get(&request)).await else { break };
+            keys.push(key);
         }
         keys
     }

@@ -112,14 +112,19 @@ async fn a_licence_also_has_the_neighbouring_keys_that_its_viewer_could_ask_for(
     let (node, drm) = start("[[drm]]\nstreams = 'paid'\nrotate = '24h'").await;
     let source = drm.keys.protector()(&"paid".parse().unwrap()).unwrap();
     let now = source.period(node.context.clock.now());
-    for (asked, others) in [(now + 1, vec![now]), (now - 9, vec![now - 10, now - 8])] {
-        let mut ids = Vec::new();
-        for period in [asked].into_iter().chain(others) {
-            ids.push(source.key(period).await.unwrap().encryption.id);
-        }
-        let (_, licence) = node.send(OPERATOR, LICENCE, &request(ids[0])).await;
-        let given = licence["keys"].as_array().unwrap().iter().map(|key| key["kid"].clone());
-        let expected = ids.iter().map(|id| json!(BASE64_URL_SAFE_NO_PAD.encode(id)));
-        assert!(given.eq(expected), "{licence}");
+    let id = async |period| source.key(period).await.unwrap().encryption.id;
+    for (asked, other, is_given) in [
+        (now + 1, now, true),
+        (now + 1, now + 2, false),
+        (now + 1, now - 2, false),
+        (now - 9, now - 3, true),
+        (now - 9, now - 12, true),
+        (now - 9, now, false),
+    ] {
+        let (_, licence) = node.send(OPERATOR, LICENCE, &request(id(asked).await)).await;
+        assert_eq!(licence["keys"][0]["kid"], BASE64_URL_SAFE_NO_PAD.encode(id(asked).await));
+        let has_other =
+            licence.to_string().contains(&BASE64_URL_SAFE_NO_PAD.encode(id(other).await));
+        assert_eq!(has_other, is_given, "{other} with {asked}, in {now}");
     }
 }

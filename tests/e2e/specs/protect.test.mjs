@@ -95,14 +95,15 @@ for (const scheme of ['cbcs', 'cenc']) {
     };
     // Two at a time: with four players on two cores, Shaka falls out of the playlist.
     await Promise.all([
-      watch('hls.js', `${url}/hls/${stream}/index.m3u8`),
+      watch('shaka', `${url}/hls/${stream}/index.m3u8`),
       watch('shaka', `${url}/dash/${stream}/manifest.mpd`),
     ]);
     const page = await openSite(fixture, scheme, { src: `${url}/${stream}` });
     t.after(() => page.context().close());
     const [{ stats }] = await Promise.all([
       waitForFrames(page, 'whep', { frames: 330, timeoutMs: PERIODS_TIMEOUT_MS }),
-      watch('shaka', `${url}/hls/${stream}/index.m3u8`),
+      // By now its playlist has several keys.
+      watch('hls.js', `${url}/hls/${stream}/index.m3u8`),
     ]);
     assert.deepEqual([stats.protocol, stats.reconnects], ['http', 0]);
     assert.ok((await page.evaluate(() => window.playerOf().video.webkitAudioDecodedByteCount)) > 0);
