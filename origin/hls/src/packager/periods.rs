@@ -17,6 +17,8 @@ use super::snapshot::{Segment, Snapshot};
 const STEP_MICROS: i64 = 100_000;
 /// How far the live edge may be from where players expect it. Their latency has a second to spare.
 const DRIFT_MAX_MICROS: i64 = 600_000;
+/// Media that arrives less than this after its date is on time.
+const LATE_MICROS: i64 = 1_000_000;
 
 /// The periods that a manifest has listed. A period must keep its id and start after its first
 /// segment is gone.
@@ -28,6 +30,10 @@ pub(crate) struct Periods {
     starts: BTreeMap<u64, Start>,
     /// The newest segment that has been listed, and so cannot move to another period.
     listed_to: u64,
+    /// How long after its date the media arrives, as from a publisher that has stalled and never catches up.
+    lateness: i64,
+    /// The newest segment, and how late it was when it was first seen.
+    seen: Option<(u64, i64)>,
 }
 
 /// In microseconds.
@@ -73,6 +79,23 @@ fn rounded(micros: i64) -> i64 {
 }
 
 impl Periods {
+    /// Notes when the newest part of `leader` has arrived. Lateness counts once two segments agree on it.
+    pub(crate) fn note_arrival(&mut self, leader: &Snapshot, arrived: WallTime) {
+        let Some(newest) = with_media(leader.listed()).last() else { return };
+        if self.seen.is_some_and(|(seq, _)| seq == newest.seq.0) {
+            return;
+        }
+        let lateness = arrived.micros_since(newest.wall) - newest.micros();
+        let before = self.seen.replace((newest.seq.0, lateness));
+        let is_steady =
+            before.is_some_and(|(_, before)| (lateness - before).abs() < LATE_MICROS / 4);
+        if lateness < LATE_MICROS / 2 {
+            self.lateness = 0;
+        } else if is_steady && (lateness - self.lateness).abs() > LATE_MICROS {
+            self.lateness = lateness;
+        }
+    }
+
     /// `availabilityStartTime`, and the periods of the segments that `renditions` list, oldest first.
     pub(crate) fn split<'a>(
         &mut self,
@@ -82,7 +105,7 @@ impl Periods {
         let newest_zero = zero_of(with_media(leader.listed()).last()?)?;
         let zero = *self.zero.get_or_insert(rounded(newest_zero));
         let mut firsts: BTreeSet<u64> = self.starts.keys().copied().chain([0]).collect();
-        firsts.extend(self.drifted(leader, zero));
+        firsts.extend(self.drifted(leader, zero - self.lateness));
         for snapshot in renditions {
             let all = with_media(&snapshot.segments);
             let breaks =
@@ -102,7 +125,7 @@ impl Periods {
             if kinds(segments.iter().flatten().copied()) != all_kinds {
                 continue;
             }
-            let Some(period) = self.period(id, segments, zero) else { continue };
+            let Some(period) = self.period(id, segments, zero - self.lateness) else { continue };
             periods.retain_mut(|earlier| earlier.end_at(period.start + period.shift) == all_kinds);
             periods.push(period);
         }
@@ -153,5 +176,26 @@ impl Period<'_> {
             list.retain(|segment| segment.start().is_some_and(|at| at.micros() + self.shift < end));
         }
         kinds(self.segments.iter().flatten().copied())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::packager::tests::rig::Rig;
+
+    #[test]
+    fn only_media_that_stays_late_begins_a_later_period() {
+        for (late_s, shifts) in [([0, 4, 2, 0], vec![0]), ([0, 4, 4, 4], vec![0, 4_000_000])] {
+            let (mut rig, mut known, mut listed) = (Rig::audio(), Periods::default(), Vec::new());
+            for late in late_s {
+                rig.dated_group(0);
+                let snapshot = rig.end_group();
+                known.note_arrival(&snapshot, rig.wall.plus_micros((2 + late) * 1_000_000));
+                let (_, periods) = known.split(&[&snapshot]).unwrap();
+                listed = periods.iter().map(|period| period.shift).collect();
+            }
+            assert_eq!(listed, shifts);
+        }
     }
 }

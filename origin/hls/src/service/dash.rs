@@ -69,6 +69,10 @@ impl HlsService {
             is_running: stream.broadcast().track(&plan.name).is_some(),
         });
         let ladder: Vec<_> = ladder.collect();
+        if let Some((_, leader)) = versions.first() {
+            let age = leader.published_at().map_or(0, |at| at.elapsed().as_micros() as i64);
+            stream.periods.lock().note_arrival(leader.snapshot(), now.plus_micros(-age));
+        }
         let text = manifest::render(&renditions, &ladder, &mut stream.periods.lock(), &request);
         let text = text.ok_or_else(|| nothing_to_list(&stream.list(), stream.broadcast()))?;
         let text =
