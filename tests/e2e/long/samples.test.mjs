@@ -30,7 +30,7 @@ before(async () => {
     HEADWATER_ADS: `[{streams="**",vast="${url}/vast"}]`,
     HEADWATER_DRM: `[{streams="keys/rotating",rotate="1h",${keys}},{streams="keys/*",${keys}}]`,
   };
-  fixture.node = await startNode('samples', { env });
+  fixture.node = await startNode('samples-node', { env });
   fixture.encoder = publishRtmp('samples-encoder', fixture.node, 'live/ads', { size: '160x90' });
   await fixture.node.live('live/ads');
 });
