@@ -195,13 +195,18 @@ async fn a_publisher_without_ssrc_and_mid_is_demultiplexed_by_payload_type() {
     };
     let mut publishing = Publishing::offering(&server, config, 1, without_ssrc).await;
     let mut got = Vec::new();
-    for n in 0..20 {
-        publishing.client.lose_every = if n > 2 { 9 } else { 0 };
+    for n in 0..22 {
+        // A loss is noticed only when a later packet arrives, so the last frames have none.
+        publishing.client.lose_every = if (3..20).contains(&n) { 9 } else { 0 };
         publishing.tick(Codec::H264, n == 0, 4_000).await;
-        got.extend(frames(&publishing.received));
     }
-    let of = |kind| got.iter().filter(|frame| frame.track.kind == kind).count();
-    assert!(of(Kind::Video) > 10 && of(Kind::Audio) > 10, "{} frames", got.len());
+    let Publishing { client, received, .. } = &mut publishing;
+    let is_repaired = |_: &mut Client| {
+        got.extend(frames(received));
+        let of = |kind| got.iter().filter(|frame| frame.track.kind == kind).count();
+        of(Kind::Video) == 22 && of(Kind::Audio) > 10
+    };
+    client.run_until("all video frames, and the audio", is_repaired).await;
     assert!(got[0].keyframe && got.iter().all(|frame| frame.track.rid.is_none()));
 }
 
@@ -393,21 +398,28 @@ async fn ice_restarts_by_patch_and_a_stale_tag_is_refused() {
 }
 
 #[tokio::test]
-async fn a_session_that_never_connects_times_out_and_counts_against_the_limit() {
-    let server = sfu(|c| {
-        c.half_open_max = 2;
-        c.handshake_timeout = Duration::from_millis(400);
-    });
+async fn sessions_that_have_not_connected_count_against_the_limit() {
+    let server = sfu(|c| c.half_open_max = 2);
     let mut client = Client::new(RtcConfig::new()).await;
-    let (_, offer, _) = client.offer(&AV);
-    let offer = offer.to_sdp_string();
-    let (first, received) = sink();
-    let answer = server.publish(&offer, session(1), &stream(), first).await.unwrap();
+    let offer = client.offer(&AV).1.to_sdp_string();
+    server.publish(&offer, session(1), &stream(), sink().0).await.unwrap();
     let same = server.publish(&offer, session(1), &stream(), sink().0).await;
     assert!(matches!(same, Err(SfuError::SessionExists)));
     server.publish(&offer, session(2), &stream(), sink().0).await.unwrap();
     let third = server.publish(&offer, session(3), &stream(), sink().0).await;
     assert!(matches!(third, Err(SfuError::LimitReached { limit: 2, .. })));
+}
+
+#[tokio::test]
+async fn a_session_that_never_connects_times_out_and_frees_its_slot() {
+    let server = sfu(|c| {
+        c.half_open_max = 1;
+        c.handshake_timeout = Duration::from_millis(400);
+    });
+    let mut client = Client::new(RtcConfig::new()).await;
+    let offer = client.offer(&AV).1.to_sdp_string();
+    let (first, received) = sink();
+    let answer = server.publish(&offer, session(1), &stream(), first).await.unwrap();
     let reason = tokio::time::timeout(TIMEOUT, answer.closed).await.unwrap().unwrap();
     assert_eq!(reason, CloseReason::HandshakeTimeout);
     assert!(matches!(received.try_recv(), Ok(SinkEvent::Closed(CloseReason::HandshakeTimeout))));
