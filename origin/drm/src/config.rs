@@ -4,6 +4,8 @@ use headwater_config::{
     Findings, Header, HttpUrl, Input, Item, List, Schema, Tree, Value, nth, quoted,
     require_streams, section,
 };
+use http::header::AUTHORIZATION;
+use http::request::Builder;
 use std::time::Duration;
 
 use headwater_access::StreamGlob;
@@ -186,6 +188,14 @@ fn protection(index: usize, drm: &Drm, is_open: bool, findings: &mut Findings) {
         server.is_none() && !drm.headers.is_empty(),
         nth("drm.headers", index),
         "are for a key server, but `keys` is not \"cpix:URL\"",
+    );
+    let request = drm.headers.iter().fold(Builder::new(), |request, header| header.add_to(request));
+    let has_authorization =
+        request.headers_ref().is_some_and(|all| all.contains_key(AUTHORIZATION));
+    findings.warn_if(
+        drm.aws_region.is_some() && has_authorization,
+        nth("drm.headers", index),
+        "the signature for aws_region replaces Authorization: remove one of the two",
     );
     let has_vendor = drm.systems.iter().any(|system| *system != KeySystem::ClearKey);
     let has_clear_key =

@@ -141,6 +141,13 @@ fn mistakes_in_media_are_reported() {
         (&drm("keys = 'cpix:http://a.org/hidden'"), "drm.keys", "plain HTTP"),
         (&drm(&format!("keys = 'static:{0}:{0}'", "01".repeat(16))), "drm.keys", "guessed"),
         (&drm("headers = 'a: hidden'"), "drm.headers", "key server"),
+        (
+            &drm(
+                "keys = 'cpix:https://a';aws_region = 'eu-west-1';headers = 'Authorization: hidden'",
+            ),
+            "drm.headers",
+            "replaces",
+        ),
         (&drm("keys = 'cpix:https://a';systems = ['widevine', 'clearkey']"), "drm.systems", "key"),
         (&drm("[auth];open = true"), "drm", "anyone"),
         (&format!("{pull}token = 'hidden'"), "pull.token", "WHEP"),
