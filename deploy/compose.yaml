@@ -1,5 +1,6 @@
 # Three origins and two relays on one machine, open to whoever reaches their ports:
-#   JOIN_SECRET=$(openssl rand -hex 24) docker compose -f deploy/compose.yaml up --build
+#   export JOIN_SECRET=$(openssl rand -hex 24) RELAY_SECRET=$(openssl rand -hex 24)
+#   docker compose -f deploy/compose.yaml up --build
 # The ports are on loopback. For others, set ADDRESS to one of this machine's.
 name: headwater
 
@@ -18,6 +19,10 @@ x-settings: &settings
   HEADWATER_WEBRTC__PUBLIC_ADDRESSES: ${ADDRESS:-127.0.0.1}
   HEADWATER_CLUSTER__LISTEN: 0.0.0.0:4443
   HEADWATER_CLUSTER__JOIN_URL: http://origins:8080
+  HEADWATER_CLUSTER__RELAY_SECRET: ${RELAY_SECRET:-${JOIN_SECRET}}
+
+x-origin-settings: &origin-settings
+  <<: *settings
   HEADWATER_CLUSTER__JOIN_SECRET: ${JOIN_SECRET:?set it to a random text}
   HEADWATER_CLUSTER__FIRST: origin-1
 
@@ -27,7 +32,7 @@ services:
     pull_policy: build
     build: { context: .., dockerfile: deploy/Dockerfile }
     environment:
-      <<: *settings
+      <<: *origin-settings
       HEADWATER_CLUSTER__NAME: origin-1
       HEADWATER_CLUSTER__ADVERTISE: origin-1:4443
       HEADWATER_CLUSTER__HTTP: http://${ADDRESS:-127.0.0.1}:8080
@@ -44,7 +49,7 @@ services:
     <<: *node
     depends_on: [origin-1]
     environment:
-      <<: *settings
+      <<: *origin-settings
       HEADWATER_CLUSTER__NAME: origin-2
       HEADWATER_CLUSTER__ADVERTISE: origin-2:4443
       HEADWATER_CLUSTER__HTTP: http://${ADDRESS:-127.0.0.1}:8081
@@ -61,7 +66,7 @@ services:
     <<: *node
     depends_on: [origin-1]
     environment:
-      <<: *settings
+      <<: *origin-settings
       HEADWATER_CLUSTER__NAME: origin-3
       HEADWATER_CLUSTER__ADVERTISE: origin-3:4443
       HEADWATER_CLUSTER__HTTP: http://${ADDRESS:-127.0.0.1}:8082

@@ -45,6 +45,15 @@ test('the compose file has three origins and two relays with valid settings', ()
   for (const { environment } of Object.values(services)) checkSettings(environment);
 });
 
+test('the compose file gives the origins’ secret to no relay', () => {
+  const secrets = { JOIN_SECRET: SECRET, RELAY_SECRET: 'the-secret-of-the-relays' };
+  const { services } = JSON.parse(run('docker-compose', ['config', '--format', 'json'], secrets));
+  for (const [name, { environment }] of Object.entries(services)) {
+    checkSettings(environment);
+    assert.equal(Object.values(environment).includes(SECRET), name.startsWith('origin'), name);
+  }
+});
+
 test('the Dockerfile and the Terraform example are well formed', () => {
   run('hadolint', ['Dockerfile']);
   run('tofu', ['fmt', '-check', '-diff', '-recursive', 'terraform']);
