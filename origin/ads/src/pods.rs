@@ -19,7 +19,7 @@ const PREFIX: &str = "ad-pods/";
 /// The JSON of one break's ads, which every viewer of the library loads.
 const POD_BYTES_MAX: usize = 2 << 20;
 /// Of all pods. The cluster needs the rest.
-const VALUES_MAX: usize = POLICIES_MAX as usize * 2 / 5;
+pub(crate) const VALUES_MAX: usize = POLICIES_MAX as usize * 2 / 5;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PodError {

@@ -211,3 +211,14 @@ async fn a_pod_that_no_break_names_expires_and_one_that_cannot_be_stored_is_an_e
     ads[0].link = Some("x".repeat(2 << 20));
     assert!(matches!(pods::write(cluster, &ads, WallTime(7)).await, Err(PodError::TooLarge)));
 }
+
+#[tokio::test]
+async fn pods_take_only_their_share_of_the_cluster() {
+    let node = TestNode::start(&[SCHEMA], "").await;
+    let (cluster, ads) = (&node.context.cluster, [Ad::default()]);
+    node.fill_shared("ad-pods/9-other/", pods::VALUES_MAX - 1).await;
+    let last = pods::write(cluster, &ads, WallTime(7)).await.unwrap();
+    assert!(matches!(pods::write(cluster, &ads, WallTime(7)).await, Err(PodError::Full)));
+    pods::remove(cluster, |pod| pod == last).await;
+    pods::write(cluster, &ads, WallTime(7)).await.unwrap();
+}

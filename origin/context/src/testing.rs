@@ -111,6 +111,14 @@ impl TestNode {
         (self.context.streams.publish(&session.info().stream, &session).await.unwrap(), session)
     }
 
+    /// Stores `count` shared values, named by `prefix` and a number from 0.
+    pub async fn fill_shared(&self, prefix: &str, count: usize) {
+        for number in 0..count {
+            let name = format!("{prefix}{number}");
+            self.context.cluster.change_shared(&name, |_| Some("x".into())).await.unwrap();
+        }
+    }
+
     /// The answer to any request.
     pub async fn respond(&self, peer: &str, request: Builder, body: &str) -> Response<Body> {
         let peer = Peer(peer.parse::<SocketAddr>().unwrap());

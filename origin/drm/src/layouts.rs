@@ -89,7 +89,31 @@ pub(crate) async fn follow(context: &Context, mut releases: watch::Receiver<Rele
 
 #[cfg(test)]
 mod tests {
+    use headwater_cluster::state::POLICIES_MAX;
+    use headwater_context::testing::TestNode;
+    use tokio::time::timeout;
+
     use super::*;
+
+    #[tokio::test]
+    async fn a_change_that_the_cluster_refuses_is_noted_once_it_has_room() {
+        let node = TestNode::start(&[], "").await;
+        let (cluster, mut views) = (&node.context.cluster, node.context.cluster.view());
+        node.fill_shared("other/", POLICIES_MAX as usize).await;
+        let releases = watch::Sender::new(Releases::Current);
+        let mut following = Box::pin(follow(&node.context, releases.subscribe()));
+        assert!(timeout(RETRY_INTERVAL / 2, &mut following).await.is_err());
+        assert_eq!(views.borrow().shared(LAYOUTS), None);
+
+        let is_noted = async {
+            cluster.change_shared("other/0", |_| None).await.unwrap();
+            views.wait_for(|view| view.shared(LAYOUTS).is_some()).await.is_ok()
+        };
+        tokio::select! {
+            () = following => panic!("it has given up"),
+            is_noted = is_noted => assert!(is_noted),
+        }
+    }
 
     #[test]
     fn only_a_change_is_noted_and_never_over_what_is_unreadable() {

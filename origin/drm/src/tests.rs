@@ -1,14 +1,19 @@
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
+use axum::Router;
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use headwater_context::stream_rules::StreamRules;
 use headwater_context::testing::{OPERATOR, STRANGER, TestNode};
 use headwater_context::versions::Releases;
 use headwater_media::fmp4::subsamples::Layout;
+use http::StatusCode;
 use serde_json::json;
+use tokio::net::TcpListener;
 use tokio::sync::watch;
 
+use crate::keys::KeyRequest;
 use crate::layouts::LAYOUTS;
 use crate::{ContentKeys, DrmService, SCHEMA};
 
@@ -127,4 +132,34 @@ async fn a_licence_also_has_the_neighbouring_keys_that_its_viewer_could_ask_for(
             licence.to_string().contains(&BASE64_URL_SAFE_NO_PAD.encode(id(other).await));
         assert_eq!(has_other, is_given, "{other} with {asked}, in {now}");
     }
+}
+
+#[tokio::test]
+async fn a_licence_has_its_own_key_while_the_key_server_refuses_the_neighbours() {
+    static REQUESTS: AtomicUsize = AtomicUsize::new(0);
+    let answer_once = async |request: String| {
+        if REQUESTS.fetch_add(1, Ordering::Relaxed) > 0 {
+            return Err((StatusCode::FORBIDDEN, [("x-amzn-errortype", "ForbiddenException")]));
+        }
+        let id = &request.split_once("kid=\"").unwrap().1[..36];
+        let value = "<PlainValue>AAAAAAAAAAAAAAAAAAAAAA==</PlainValue>";
+        Ok(format!("<CPIX><ContentKey kid='{id}'>{value}</ContentKey></CPIX>"))
+    };
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let keys = format!("keys = 'cpix:http://{}'", listener.local_addr().unwrap());
+    tokio::spawn(axum::serve(listener, Router::new().fallback(answer_once)).into_future());
+    let rule = format!("[[drm]]\nstreams = 'paid'\nrotate = '24h'\nsystems = ['clearkey']\n{keys}");
+    let (node, drm) = start(&rule).await;
+    let (stream, now) = ("paid".parse().unwrap(), node.context.clock.now());
+    let (terms, _) = drm.keys.rules.protection(&stream).unwrap();
+    let licence_of = async |period: u64| {
+        let wanted = json!({ "stream": stream, "terms": terms, "period": period });
+        let id = serde_json::from_value::<KeyRequest>(wanted).unwrap().key_id();
+        node.send(OPERATOR, LICENCE, &request(id)).await
+    };
+
+    let (status, licence) = licence_of(terms.period(now)).await;
+    assert_eq!((status, licence["keys"].as_array().map(Vec::len)), (200, Some(1)), "{licence}");
+    let (status, problem) = licence_of(terms.period(now) + 1).await;
+    assert!(status == 503 && problem.to_string().contains("set [[drm]] aws_region"), "{problem}");
 }

@@ -123,16 +123,22 @@ async fn any_node_answers_for_a_webrtc_session() {
     assert_eq!(second.send(request("DELETE", &viewer, &stranger, "")).await.status, 401);
 
     let client = Client::builder(TokioExecutor::new()).build_http::<String>();
-    let url = format!("http://{}{viewer}/sse/viewercount", second.http);
-    let mut feed = client.get(url.parse().unwrap()).await.unwrap().into_body();
-    let event = feed.frame().await.unwrap().unwrap().into_data().unwrap();
-    assert!(event.starts_with(b"event: viewercount"), "{event:?}");
+    let feed_of = async |viewer: &str| {
+        let url = format!("http://{}{viewer}/sse/viewercount", second.http);
+        let mut feed = client.get(url.parse().unwrap()).await.unwrap().into_body();
+        let event = feed.frame().await.unwrap().unwrap().into_data().unwrap();
+        assert!(event.starts_with(b"event: viewercount"), "{event:?}");
+        feed
+    };
+    let feed = feed_of(&viewer).await;
     assert_eq!(second.send(request("DELETE", &viewer, &[], "")).await.status, 200);
     tokio::time::timeout(TIMEOUT, feed.collect()).await.unwrap().unwrap();
     assert_eq!(second.get(&viewer).await.json()["type"], "session-not-found");
 
-    // Without a majority, the first node never counts as down.
+    let feed = feed_of(&open("/whep/a", "recvonly").await).await;
     first.stop().await.unwrap();
+    tokio::time::timeout(TIMEOUT, feed.collect()).await.unwrap().unwrap();
+    // Without a majority, the first node never counts as down.
     assert_eq!(second.get(&publisher).await.json()["type"], "session-unreachable");
     second.stop().await.unwrap();
 }

@@ -23,9 +23,18 @@ const fixture = {};
 const rule = (streams, more = '') =>
   `{streams="${streams}",keys="cpix:${fixture.keys.url}/live%20keys/v2?b=2&a=1",headers=["x-api-key: 7"],aws_region="eu-west-1"${more}}`;
 
+const answerUnlessForbidden = (request) => (request.body.includes('forbidden') ? { status: 403 } : answerCpix(request));
+
 before(async () => {
-  [fixture.browser, fixture.players, fixture.keys] = await Promise.all([launch(), servePlayers(), serve(answerCpix)]);
-  const env = { ...AWS, HEADWATER_DRM: `[${rule('live/fixed')},${rule('live/rotating', ',rotate="1h"')}]` };
+  [fixture.browser, fixture.players, fixture.keys] = await Promise.all([
+    launch(),
+    servePlayers(),
+    serve(answerUnlessForbidden),
+  ]);
+  const env = {
+    ...AWS,
+    HEADWATER_DRM: `[${rule('live/fixed')},${rule('live/forbidden')},${rule('live/rotating', ',rotate="1h"')}]`,
+  };
   fixture.node = await startNode('vendors', { env });
   const names = ['fixed', 'rotating'];
   fixture.encoders = names.map((name) => publishRtmp(`vendors-${name}`, fixture.node, `live/${name}`, SMALL));
@@ -55,6 +64,13 @@ request.context['timestamp'] = request.headers['x-amz-date']
 auth = SigV4Auth(Credentials(*${JSON.stringify(Object.values(AWS))}), 'execute-api', 'eu-west-1')
 print(auth.payload(request), auth.signature(auth.string_to_sign(request, auth.canonical_request(request)), request))`);
   assert.equal(`${headers['x-amz-content-sha256']} ${signature}`, expected);
+});
+
+test('a signed request that is refused names what to check', async (t) => {
+  const encoder = publishRtmp('vendors-forbidden', fixture.node, 'live/forbidden', SMALL);
+  t.after(() => encoder.kill());
+  const answer = async () => (await fetch(`${fixture.node.url}/hls/live/forbidden/index.m3u8`)).text();
+  await until('the refusal', async () => /403.*check aws_region.*execute-api:Invoke/.test(await answer()));
 });
 
 test('a stream waits until its machine has a role, and says so', async (t) => {
@@ -129,7 +145,7 @@ function imitateModule({ system, message, sinf, lacksMediaSource }) {
 }
 
 /** Plays until the module has a licence, which the server gives as `answer`. */
-async function exchange(t, module, answer, { stream = 'fixed', player = 'native' } = {}) {
+async function exchange(t, module, answer, { stream = 'fixed', player = 'native', pageAsks = false } = {}) {
   const page = await openPlayer(fixture.browser, fixture.players, player);
   t.after(() => page.context().close());
   await page.route('**/certificate', (route) => route.fulfill({ body: 'certificate' }));
@@ -138,7 +154,7 @@ async function exchange(t, module, answer, { stream = 'fixed', player = 'native'
   const [request] = await Promise.all([
     page.waitForRequest('**/licence*'),
     page.evaluate(
-      async ([node, name, system]) => {
+      async ([node, name, system, hasFunction]) => {
         if (window.Hls) {
           window.hlsConfig = {
             emeEnabled: true,
@@ -153,10 +169,20 @@ async function exchange(t, module, answer, { stream = 'fixed', player = 'native'
           headers: { Authorization: 'paid' },
           certificate: '/certificate',
         };
-        const drm = { 'com.widevine.alpha': '/other', [system]: server };
+        let calls = 0;
+        const getLicence = async ({ body, contentId }) => {
+          calls += 1;
+          if (calls === 1) throw new Error('the vendor is away');
+          const form = new URLSearchParams({ spc: new TextDecoder().decode(body), assetId: contentId });
+          return (await fetch('/licence', { method: 'POST', body: form })).arrayBuffer();
+        };
+        const drm = {
+          'com.widevine.alpha': '/other',
+          [system]: hasFunction ? { getLicence, certificate: '/certificate' } : server,
+        };
         return new Player(document.querySelector('video'), { src: `${node}/${name}`, protocol: 'http', drm }).play();
       },
-      [fixture.node.url, `live/${stream}`, module.system],
+      [fixture.node.url, `live/${stream}`, module.system, pageAsks],
     ),
   ]);
   const seen = await until('a licence', () => page.evaluate(() => window.module.licences.length > 0 && window.module));
@@ -191,3 +217,9 @@ for (const [name, stream, lacksMediaSource, answer, id, request] of [
     );
   });
 }
+
+test('a page may ask for the licence itself, and is called again after a failure', async (t) => {
+  const module = { system: 'com.apple.fps', message: Buffer.from('spc'), sinf: 'unused', lacksMediaSource: true };
+  const seen = await exchange(t, module, '\0key', { pageAsks: true });
+  assert.deepEqual([seen.sent.body, seen.licences], ['spc=spc&assetId=native%2F7', ['\0key']]);
+});
