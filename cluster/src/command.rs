@@ -231,6 +231,7 @@ impl Command {
     /// contains it.
     pub(crate) fn since(&self) -> u16 {
         match self {
+            Self::PutPolicy { glob, .. } if glob == crate::state::EDITS => 6,
             Self::Batch { .. } => 5,
             Self::EndDrain { .. } => 4,
             Self::SkipNumbers { .. } => 3,

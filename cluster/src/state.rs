@@ -9,6 +9,7 @@
 //! - A command that exceeds a limit is refused; nothing panics or grows without bound.
 
 mod config;
+mod edits;
 mod nodes;
 #[cfg(test)]
 mod proptests;
@@ -22,6 +23,7 @@ use std::sync::Arc;
 use headwater_media::id::StreamName;
 
 pub use self::config::Config;
+pub(crate) use self::edits::{EDITS, Edit};
 pub use self::nodes::{JoinToken, Joining, NodeRecord};
 pub(crate) use self::shards::Shards;
 pub use self::snapshot::SnapshotError;
@@ -110,6 +112,7 @@ impl State {
             }
             Command::Pause(stop) => self.pause(index, stop),
             Command::Release(stop) => self.release(index, stop),
+            Command::PutPolicy { glob, policy, .. } if glob == EDITS => self.edit_policies(policy),
             Command::PutPolicy { glob, policy, expects } => self.put_policy(glob, policy, *expects),
             Command::DeletePolicy { glob, expects } => self.delete_policy(glob, *expects),
             Command::PutTokenKey { id, key, expects } => self.put_token_key(id, key, *expects),

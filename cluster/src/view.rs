@@ -82,6 +82,13 @@ impl View {
         self.directory.joining.tokens.get(token)
     }
 
+    /// Changes when a node joins or is removed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn next_node_and_count(&self) -> (u64, usize) {
+        (self.directory.joining.next_node, self.directory.nodes.len())
+    }
+
     /// All nodes, ordered by id.
     pub fn nodes(&self) -> impl Iterator<Item = &NodeRecord> {
         self.directory.nodes.values()

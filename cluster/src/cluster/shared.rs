@@ -9,6 +9,7 @@ use bytes::Bytes;
 use super::{Cluster, ProposeError};
 use crate::command::{Answer, Command, Refusal};
 use crate::identity::random;
+use crate::state::Edit;
 use crate::view::View;
 
 /// Precedes the name in the table of policies.
@@ -58,19 +59,38 @@ impl Cluster {
         for _ in 0..ATTEMPTS_MAX {
             self.linearizable().await?;
             let view = self.inner.view();
-            let (glob, expects) = (format!("{PREFIX}{name}"), Some(view.config().version));
-            let command = match change(view.shared(name)) {
-                new if new.as_ref() == view.shared(name) => return Ok(()),
-                Some(policy) => Command::PutPolicy { glob, policy, expects },
-                None => Command::DeletePolicy { glob, expects },
-            };
-            match self.propose(command).await? {
-                Answer::Refused(Refusal::OtherVersion { .. }) => {}
-                Answer::Refused(refusal) => return Err(refusal.into()),
-                _ => return Ok(self.linearizable().await?),
+            let new = change(view.shared(name));
+            if self.replace_shared(&view, vec![(name.to_owned(), new)]).await? {
+                return Ok(());
             }
         }
         Err(ProposeError::TooBusy.into())
+    }
+
+    /// Replaces shared values, unless one has changed since `view`: then it returns false. They change
+    /// at once if the cluster requires current origins, and else one after another.
+    ///
+    /// # Errors
+    /// As [`Self::change_shared`].
+    #[doc(hidden)]
+    pub async fn replace_shared(
+        &self,
+        view: &View,
+        mut values: Vec<(String, Option<Bytes>)>,
+    ) -> Result<bool, SharedError> {
+        values.retain(|(name, new)| new.as_ref() != view.shared(name));
+        if values.is_empty() {
+            return Ok(true);
+        }
+        for command in commands(view, values) {
+            match self.propose(command).await? {
+                Answer::Refused(Refusal::OtherVersion { .. }) => return Ok(false),
+                Answer::Refused(refusal) => return Err(refusal.into()),
+                _ => {}
+            }
+        }
+        self.linearizable().await?;
+        Ok(true)
     }
 
     /// A secret for `purpose` that is the same on all origins; `None` on a relay. It reveals nothing
@@ -107,4 +127,22 @@ impl Cluster {
     fn sealing_key(&self) -> Option<LessSafeKey> {
         UnboundKey::new(&AES_256_GCM, &self.origin_secret("seal")?).ok().map(LessSafeKey::new)
     }
+}
+
+/// Older origins know only commands that fail if any shared value has changed.
+fn commands(view: &View, values: Vec<(String, Option<Bytes>)>) -> Vec<Command> {
+    let config = view.config();
+    let values = values.into_iter().map(|(name, new)| (format!("{PREFIX}{name}"), new));
+    if view.requires_current_origins() {
+        let edits = values.map(|(name, new)| {
+            let old = config.policies.get(&name);
+            Edit::new(name, old, new.as_ref())
+        });
+        return vec![Edit::command(&edits.collect::<Vec<_>>())];
+    }
+    let command = |((glob, new), version)| match new {
+        Some(policy) => Command::PutPolicy { glob, policy, expects: Some(version) },
+        None => Command::DeletePolicy { glob, expects: Some(version) },
+    };
+    values.zip(config.version..).map(command).collect()
 }

@@ -95,11 +95,12 @@ impl Cluster {
 }
 
 impl Inner {
-    /// Whether all connected nodes that get this command know it. Relays get no batches.
+    /// Whether all connected nodes that get this command know it. Relays get no batches, and older
+    /// ones get a snapshot in place of edits.
     pub(super) fn is_understood(&self, command: &Command) -> bool {
-        let is_batch = matches!(command, Command::Batch { .. });
+        let is_for_origins = matches!(command, Command::Batch { .. } | Command::PutPolicy { .. });
         let knows = |(_, version, is_relay): &(NodeId, u16, bool)| {
-            *version >= command.since() || is_batch && *is_relay
+            *version >= command.since() || is_for_origins && *is_relay
         };
         self.command_versions().iter().all(knows)
     }

@@ -42,7 +42,7 @@ fn put(
     Ok(())
 }
 
-fn check_lengths(key: &str, value: &Bytes, value_max: usize) -> Result<(), Refusal> {
+pub(super) fn check_lengths(key: &str, value: &Bytes, value_max: usize) -> Result<(), Refusal> {
     if key.is_empty() || key.len() > KEY_BYTES_MAX {
         return Err(Refusal::OverLimit { what: Field::Key });
     }
@@ -54,7 +54,7 @@ fn check_lengths(key: &str, value: &Bytes, value_max: usize) -> Result<(), Refus
 
 impl State {
     /// Changes the configuration if its version is the expected one.
-    fn reconfigure(
+    pub(super) fn reconfigure(
         &mut self,
         expects: Option<u64>,
         change: impl FnOnce(&mut Config) -> Result<(), Refusal>,
