@@ -1,9 +1,9 @@
-// Lets an operator who comes from the overview watch a protected stream.
+// Lets an operator who comes from the console watch a protected stream.
 import { json } from '../sdk/request.js';
 
 /** @import { HeadwaterPlayer } from '../sdk/headwater.js' */
 
-/** Has the `Authorization` header of a sign-in, or is empty where the overview has needed none. */
+/** Has the `Authorization` header of a sign-in, or is empty where the console has needed none. */
 export const STORAGE_KEY = 'headwater.authorization';
 
 export function storedAuthorization() {

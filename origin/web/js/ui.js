@@ -171,7 +171,8 @@ export class Spark {
 function copyFromField(text) {
   const field = element('textarea', { readonly: '', 'aria-hidden': 'true', class: 'skip' });
   field.value = text;
-  document.body.append(field);
+  // Nothing outside a modal dialog can be selected.
+  (document.querySelector('dialog[open]') ?? document.body).append(field);
   field.select();
   const copied = document.execCommand('copy');
   field.remove();

@@ -92,7 +92,7 @@ test('a backup takes over whenever the main encoder dies, without a discontinuit
   }
   report('backup-freezes', { webrtc: freezes[0], http: freezes[1] });
   if (STRICT) assert.ok(Math.max(...freezes[0]) < 1000 && Math.max(...freezes[1]) < 700, `${freezes}`);
-  const overview = await open(fixture.browser, 'backup-overview', second.url);
+  const overview = await open(fixture.browser, 'backup-overview', `${second.url}/#/streams/live/show`);
   await overview.getByText('backup standing by').waitFor();
   await overview.screenshot({ path: `${OUT}/backup.png` });
   await overview.context().close();

@@ -117,6 +117,7 @@ test('a WHEP start at a relay is one trace, and its player is counted in its reg
     ),
   );
   const overview = await open(browser, 'operations-overview', origin.url);
+  await overview.locator('.stream .name').first().click();
   await overview.getByText('Players start in').waitFor();
   await checkScreen(overview, 'quality');
   await overview.context().close();

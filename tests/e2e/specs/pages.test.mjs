@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { launch, open, read, sampleLatency, waitForAudio, waitForFrames } from '../lib/browser.mjs';
 import { loopInPage, servePages } from '../lib/pages.mjs';
+import { checkScreen } from '../lib/screens.mjs';
 import { percentile, report, until } from '../lib/wait.mjs';
 
 const STREAMS = [
@@ -11,8 +12,7 @@ const STREAMS = [
     name: 'demo',
     state: 'live',
     since: '2026-01-01T00:00:00Z',
-    viewers: 3,
-    hls_viewers: 4,
+    viewers: 7,
     warnings: [],
     publisher: { protocol: 'demo' },
     tracks: [
@@ -66,15 +66,41 @@ const TREE = {
     nodeOf(2, 'origin-2', 'eu-west', 1, null, 'near', 0, "in the owner's region"),
   ],
 };
+/** A full hour, with an outage in its middle and a publisher's problem in its last minute. */
+const HISTORY = {
+  step_seconds: 10,
+  points: Array.from({ length: 360 }, (_, step) => ({
+    time: step * 10_000,
+    viewers: 5 * step,
+    watch_seconds: 60,
+    publisher: { bitrate: 900_000, problems: step < 354 ? [] : ['packet-loss'] },
+  })).toSpliced(150, 30),
+  watch_seconds: 19_800,
+  peak_viewers: 1795,
+  countries: [],
+  knows_countries: false,
+  unreachable: [],
+};
 let browser;
 let pages;
 
 before(async () => {
   browser = await launch({ fullScale: true });
   pages = await servePages({
-    '/api/v1/streams': { streams: STREAMS },
+    '/api/v1/cluster': { this: 1, quorum: true, nodes: [{ id: 1, name: 'origin-1', state: 'up', connected: true }] },
+    '/api/v1/cluster/streams': {
+      streams: STREAMS.map((stream) => ({ ...stream, node: 'origin-1', problems: stream.warnings })),
+      unreachable: [],
+    },
+    '/api/v1/cluster/streams/demo': { ...STREAMS[0], node: 'origin-1' },
+    '/api/v1/cluster/sources': { sources: [], unreachable: [] },
+    '/api/v1/streams/demo/-/history': HISTORY,
     '/api/v1/cluster/tree/demo': TREE,
-    '/api/v1/node': { role: 'origin', version: '0.1.0', listeners: { srt: '127.0.0.1:7001', webrtc: [] } },
+    '/api/v1/node': {
+      role: 'origin',
+      version: '0.1.0',
+      listeners: { srt: '127.0.0.1:7001', rtmp: '[::]:1935', webrtc: [] },
+    },
   });
 });
 after(async () => {
@@ -82,29 +108,41 @@ after(async () => {
   pages?.stop();
 });
 
-test('the overview lists live streams and links to them', async () => {
+test('the console lists live streams and links to them', async () => {
   const page = await open(browser, 'overview', pages.url);
   await page.getByText('1 live').waitFor();
   const names = await page.locator('.stream .name').allTextContents();
   assert.deepEqual(names, ['auction/lot-7', 'demo']);
-  assert.equal(
-    await page.locator('.stream', { hasText: 'demo' }).locator('.tag').last().textContent(),
-    'H.264 640×360 900 kb/s',
-  );
   await page.getByText('WebRTC cannot carry B-frames').waitFor();
   await page.getByText('7 viewers').waitFor();
-  await page.getByText('srt://127.0.0.1:7001').waitFor();
-  assert.equal(await page.getByText('WHIP').count(), 0, 'a listener that is off is not offered');
-  await page.locator('#name').fill('auction/lot-9');
-  await page.getByText('streamid=publish:auction/lot-9').waitFor();
-  await page.getByText('rtmp://127.0.0.1:1935/auction').waitFor();
   await page.getByText('Headwater 0.1.0').waitFor();
-  await page.locator('#name').fill('not valid!');
-  await page.getByRole('button', { name: 'Publish' }).click();
+  await page.getByRole('link', { name: 'New stream' }).click();
+  await page.getByLabel('Stream name').fill('not valid!');
+  await page.keyboard.press('Enter');
   await page.getByText('Letters, digits').waitFor();
+  await page.getByLabel('Stream name').fill('auction/lot-9');
+  await page.keyboard.press('Enter');
+  const address = (name) => page.getByRole('textbox', { name }).inputValue();
+  assert.equal(await address('SRT server'), 'srt://127.0.0.1:7001?streamid=publish:auction/lot-9');
+  assert.equal(await address('RTMP server'), 'rtmp://127.0.0.1:1935/auction');
+  assert.equal(await page.getByText('WHIP').count(), 0, 'a listener that is off is not offered');
+  await page.getByRole('link', { name: 'Streams', exact: true }).click();
   await page.locator('.stream a', { hasText: 'demo' }).click();
+  assert.equal(await page.locator('.tag').last().textContent(), 'H.264 640×360 900 kb/s');
+  await page.getByRole('link', { name: 'Play' }).click();
   await page.waitForURL('**/play/demo');
   assert.deepEqual(page.failures, []);
+  await page.context().close();
+});
+
+test('charts leave a gap for an outage, and mark the publisher’s problems', async () => {
+  const page = await open(browser, 'charts', `${pages.url}/#/streams/demo`);
+  const chart = (name) => page.getByRole('img', { name });
+  await chart('Watch time, summed: last 330 min').waitFor();
+  assert.equal(await chart('Viewers: last 1,795').locator('.line').count(), 2);
+  assert.equal(await chart('Publisher’s bitrate').locator('.problem').count(), 6);
+  assert.deepEqual(await page.locator('.axis.y').first().locator('span').allTextContents(), ['2,000', '1,000', '0']);
+  await checkScreen(page, 'charts');
   await page.context().close();
 });
 
@@ -114,7 +152,7 @@ test("a stream's tree shows its owner, gateways and other nodes, also on a phone
     { width: 360, height: 740 },
   ]) {
     const page = await open(browser, `tree-${viewport.width}`, pages.url, { viewport });
-    await page.locator('[data-tree="demo"]').click();
+    await page.getByRole('link', { name: 'demo' }).click();
     await page.getByText('13 nodes, 2 hops at most.').waitFor();
     const diagram = page.locator('#tree-drawing svg');
     const names = await diagram.locator('text').allTextContents();
@@ -133,14 +171,14 @@ test("a stream's tree shows its owner, gateways and other nodes, also on a phone
     assert.equal(await diagram.locator('.gateway title').textContent(), 'gateway 1 of its region; fallback: origin-2');
     const wide = await page.evaluate(() => document.documentElement.scrollWidth - window.innerWidth);
     assert.ok(wide <= 0, `the page is ${wide} pixels too wide`);
-    await page.getByRole('button', { name: 'Close' }).click();
-    assert.equal(await diagram.isVisible(), false);
+    await page.goBack();
+    await diagram.waitFor({ state: 'detached' });
     assert.deepEqual(page.failures, []);
     await page.context().close();
   }
 });
 
-test('the overview shows why the node refuses it, also on a phone', async () => {
+test('the console shows why the node refuses it, also on a phone', async () => {
   const closed = await servePages();
   try {
     const phone = { viewport: { width: 390, height: 800 } };

@@ -165,6 +165,7 @@ test('the page offers parts of a long recording in local time, and names a stora
   await page.route('**/api/v1/recordings', (route) => route.fulfill({ json }));
   await page.goto(`${fixture.node.url}/recordings`);
   await page.getByText('s3://media: the storage does not answer').waitFor();
+  await page.getByRole('button', { name: 'Play and cut' }).click();
   const address = async () => decodeURIComponent(await page.getByText('Download MP4').getAttribute('href'));
   assert.equal(await address(), '/vod/cam/gate/clip.mp4?from=2027-01-31T11:00:00.000Z&to=2027-01-31T12:00:00.000Z');
   await page.getByLabel('From').fill('2027-01-10T00:30');

@@ -101,7 +101,7 @@ test('Chromium plays from a relay below a relay, by WHEP and by HTTP', { skip, t
   }
   await page.screenshot({ path: path.join(OUT, 'regions-play.png') });
   const overview = await open(browser, 'regions-overview', url);
-  await overview.locator(`[data-tree="${STREAM}"]`).click();
+  await overview.getByRole('link', { name: STREAM, exact: true }).click();
   // Bitrates appear with the second poll.
   await overview
     .locator('svg.tree')

@@ -132,7 +132,7 @@ test("a relay's WHEP viewer follows its link down and up the ladder", async (t) 
   await assertAdapts('ladder', relay, page, [640, 320]);
   if (STRICT) await assertShare('ladder', relay, [page, await play('second')], 1500);
 
-  const overview = await fixture.open('overview', '/');
+  const overview = await fixture.open('overview', `/#/streams/${stream}`);
   await overview.getByText('270p ').first().waitFor();
   await until('the thumbnail is shown', () =>
     overview.evaluate((name) => document.querySelector(`[data-stream="${name}"] img`).naturalWidth === 640, stream),

@@ -1,8 +1,9 @@
-// The overview's sign-in. Credentials stay in this tab and are sent only in a header.
-import { NodeError, causeOf, hasStatus, isNodeClosed, json, request } from '../sdk/request.js';
-import { tokenOfPage } from './address.js';
-import { STORAGE_KEY, storedAuthorization } from './operator.js';
-import { find, showNote } from './ui.js';
+// The console's sign-in. Credentials stay in this tab and are sent only in a header.
+import { NodeError, causeOf, hasStatus, isNodeClosed, json } from '../../sdk/request.js';
+import { tokenOfPage } from '../address.js';
+import { STORAGE_KEY, storedAuthorization } from '../operator.js';
+import { find, showNote } from '../ui.js';
+import { suspendDialogs } from './dialog.js';
 
 /** Other characters are invalid in a header. */
 const TOKEN = /^[!-~]+$/;
@@ -11,6 +12,8 @@ const BAD_TOKEN = 'That is not a token: it contains spaces or special characters
 const form = find('#sign-in', HTMLFormElement);
 const note = find('#sign-in-note');
 const signOut = find('#sign-out');
+const offer = find('#sign-in-offer');
+const cancel = find('#sign-in-cancel');
 const [token, user, password] = ['#token', '#user', '#password'].map((id) => find(id, HTMLInputElement));
 
 /** The value of the `Authorization` header; empty if signed out. */
@@ -37,24 +40,12 @@ export function noteOperator() {
   }
 }
 
-/**
- * Fetches a JSON document with the operator's credentials.
- * @param {string} path
- * @param {string} credentials
- */
-export function api(path, credentials = authorization) {
-  return json(path, credentials ? { headers: { accept: 'application/json', authorization: credentials } } : {});
+/** @returns {Record<string, string>} the operator's credentials as request headers */
+export function credentials() {
+  return authorization ? { authorization } : {};
 }
 
-/**
- * Fetches something other than JSON with the user's credentials.
- * @param {string} path
- */
-export function fetchSignedIn(path) {
-  return request(path, authorization ? { headers: { authorization } } : {});
-}
-
-/** Whether the page shows the form instead of the overview. */
+/** Whether the page shows the form instead of the console. */
 export function isSigningIn() {
   return !form.hidden;
 }
@@ -62,7 +53,10 @@ export function isSigningIn() {
 /** @param {boolean} shown */
 function showForm(shown) {
   form.hidden = !shown;
-  find('#overview').hidden = shown;
+  find('#console').hidden = shown;
+  offer.hidden = true;
+  suspendDialogs(shown);
+  if (shown) token.focus();
 }
 
 /**
@@ -75,9 +69,17 @@ export function askToSignIn(error) {
   if (isSigningIn()) return true;
   showNote(note, authorization ? causeOf(error) : '');
   remember('');
+  cancel.hidden = true;
   showForm(true);
-  token.focus();
   return true;
+}
+
+/**
+ * Offers the form to a visitor who may read without credentials.
+ * @param {boolean} mayHelp whether credentials could give more rights
+ */
+export function offerSignIn(mayHelp) {
+  offer.hidden = !mayHelp || authorization !== '' || isSigningIn();
 }
 
 /** The form's credentials as a header value. Throws if they are incomplete. */
@@ -107,9 +109,9 @@ export function startSignIn(onSignIn) {
     event.preventDefault();
     showNote(note, '');
     try {
-      const credentials = entered();
-      await api('/api/v1/node', credentials);
-      remember(credentials);
+      const header = entered();
+      await json('/api/v1/node', { headers: { authorization: header } });
+      remember(header);
     } catch (error) {
       showNote(note, causeOf(error));
       // A refused token would take precedence over a password at the next attempt.
@@ -120,6 +122,11 @@ export function startSignIn(onSignIn) {
     showForm(false);
     onSignIn();
   });
+  offer.addEventListener('click', () => {
+    cancel.hidden = false;
+    showForm(true);
+  });
+  cancel.addEventListener('click', () => showForm(false));
   signOut.addEventListener('click', () => {
     remember('');
     window.location.reload();

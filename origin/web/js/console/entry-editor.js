@@ -1,0 +1,191 @@
+// The dialogs that add, change and delete an entry of any section. Their fields come from the API's description.
+import { hasStatus } from '../../sdk/request.js';
+import { ask } from './dialog.js';
+import { h } from './dom.js';
+import { changeEntry, createEntry, deleteEntry, readEntry } from './entries.js';
+import { valueText } from './format.js';
+import { field, input, listIn, select, textarea } from './forms.js';
+import { notify } from './notice.js';
+import { protectionConsent } from './protection.js';
+import { session } from './session.js';
+import { actions, banner, note, rowButton } from './widgets.js';
+
+/** @import { Entry, Key, Section, Value } from './types.js' */
+
+/** @type {Key} */
+const ORDER = { name: 'order', type: 'integer', description: 'Entries with a lower number apply first.', default: 0 };
+
+/**
+ * A description of the API, in which backticks mark code.
+ * @param {string} text
+ */
+export const described = (text) =>
+  text
+    .replace(/; repeat the section for more/, '')
+    .split('`')
+    .map((part, index) => (index % 2 ? h('code', {}, part) : part));
+
+export const idInput = () =>
+  input({ required: true, maxlength: 128, pattern: '[A-Za-z0-9._~@\\-]+', title: 'Letters, digits and . _ ~ @ -' });
+
+/** @param {Key} key */
+function controlFor({ name, type, default: preset }) {
+  const placeholder = valueText(preset);
+  if (type === 'boolean') return select({ '': `default (${placeholder})`, true: 'true', false: 'false' });
+  if (type === 'integer') return input({ type: 'number', placeholder });
+  if (name === 'password') return input({ type: 'password', autocomplete: 'new-password' });
+  // A public key in PEM has several lines.
+  return type === 'list' || name === 'public' ? textarea({ placeholder }) : input({ placeholder });
+}
+
+/** The field for one key. */
+class KeyField {
+  #stored = '';
+
+  /**
+   * @param {Key} key
+   * @param {Entry} [entry]
+   */
+  constructor(key, entry) {
+    this.key = key;
+    this.control = controlFor(key);
+    this.control.name = key.name;
+    this.rebase(entry?.[key.name]);
+    this.element = field(key.name, this.control, [
+      described(key.description),
+      key.type === 'list' && ' One on each line.',
+      this.#stored.includes('<hidden>') && ' Leave it as it is to keep the secret, or enter the whole value anew.',
+    ]);
+  }
+
+  get isEdited() {
+    return this.control.value !== this.#stored;
+  }
+
+  /** @returns {Value} null for the default */
+  get value() {
+    const text = this.control.value;
+    if (text === '') return null;
+    if (this.key.type === 'list') return listIn(this.control, '\n');
+    if (this.key.type === 'boolean') return text === 'true';
+    return this.key.type === 'integer' ? Number(text) : text;
+  }
+
+  /**
+   * Takes the value that is stored now, and shows it unless the operator has typed another.
+   * @param {Value} value
+   */
+  rebase(value) {
+    const typed = this.isEdited ? this.control.value : null;
+    this.control.value = [value ?? []].flat().join('\n');
+    this.#stored = this.control.value;
+    if (typed !== null) this.control.value = typed;
+  }
+}
+
+/**
+ * @param {Section} section
+ * @param {Entry} [entry]
+ */
+function fieldsOf({ keys, ordered }, entry) {
+  const own = keys.filter(({ name }) => name !== 'id');
+  return (ordered ? [...own, ORDER] : own).map((key) => new KeyField(key, entry));
+}
+
+/** @param {KeyField[]} fields */
+const editsIn = (fields) =>
+  Object.fromEntries(fields.filter(({ isEdited }) => isEdited).map(({ key, value }) => [key.name, value]));
+
+/** @param {Section} section */
+export function askToAdd(section) {
+  const id = idInput();
+  const fields = fieldsOf(section);
+  ask(`Add to ${section.name}`, {
+    content: [
+      field('id', id, 'Your name for this entry.'),
+      fields.map(({ element }) => element),
+      section.name.startsWith('auth.') && !session.node.protected && protectionConsent(),
+    ],
+    action: 'Save',
+    async submit() {
+      const { warnings } = await createEntry(section.name, id.value, editsIn(fields));
+      notify(`Added ${id.value}`, warnings);
+    },
+  });
+}
+
+/**
+ * @param {KeyField[]} fields
+ * @param {Entry} read
+ * @param {Entry} current
+ */
+function conflictText(fields, read, current) {
+  const changed = fields
+    .map(({ key }) => key.name)
+    .filter((name) => valueText(read[name]) !== valueText(current[name]));
+  const list = changed.map((name) => `${name} is now “${valueText(current[name])}”`).join(', ');
+  return `Not saved: this entry was changed while you edited it (${list || 'perhaps a secret'}). The form now has the new values, except where you typed. Check it, and save again.`;
+}
+
+/**
+ * @param {Section} section
+ * @param {Entry} entry
+ */
+function askToEdit(section, entry) {
+  const fields = fieldsOf(section, entry);
+  let read = entry;
+  ask(`Edit ${entry.id}`, {
+    content: fields.map(({ element }) => element),
+    action: 'Save',
+    async submit() {
+      try {
+        const { warnings } = await changeEntry(section.name, read, editsIn(fields));
+        notify(`Saved ${entry.id}`, warnings);
+      } catch (error) {
+        if (!hasStatus(error, 404, 412)) throw error;
+        const current = await readEntry(section.name, entry.id);
+        if (!current) throw new Error('Not saved: this entry was deleted while you edited it.', { cause: error });
+        const text = conflictText(fields, read, current);
+        for (const keyField of fields) keyField.rebase(current[keyField.key.name]);
+        read = current;
+        throw new Error(text, { cause: error });
+      }
+    },
+  });
+}
+
+/**
+ * @param {Section} section
+ * @param {Entry} entry
+ */
+function askToDelete({ name, entries }, entry) {
+  ask(`Delete ${entry.id}?`, {
+    content: [
+      note(`This removes the entry from ${name} on all nodes, at once.`),
+      name.startsWith('auth.') &&
+        entries === 1 &&
+        banner(
+          'warn',
+          'It is the last one. A cluster without any rule, user, key or access webhook ignores tokens, and can be managed only from a node’s own machine.',
+        ),
+    ],
+    action: 'Delete',
+    isDestructive: true,
+    async submit() {
+      await deleteEntry(name, entry);
+      notify(`Deleted ${entry.id}`);
+    },
+  });
+}
+
+/**
+ * @param {Section} section
+ * @param {Entry} entry
+ */
+export function entryActions(section, entry) {
+  if (entry.source === 'file') return actions(note('Set in the file'));
+  return actions(
+    rowButton('Edit', entry.id, () => askToEdit(section, entry)),
+    rowButton('Delete', entry.id, () => askToDelete(section, entry)),
+  );
+}
