@@ -132,7 +132,7 @@ setup_unit() {
 setup_e2e() {
   need_apt chromium-headless-shell nft=nftables ip=iproute2 openssl=openssl && need_encoders && need_players &&
     need_otlp && need_python_peers && need_chart_renderer && need_npm tests/e2e && need_npm tests/lint &&
-    install_react_example
+    need_apt curl=curl jq=jq && need_npm docs/site && install_react_example
 }
 
 # A fresh copy of the example with the packed library, made here since the tests have no network.

@@ -3,9 +3,10 @@
 
 # These check neither frame rates nor latency, so the two lists run side by side, and a compiler may use the time that
 # they leave. Those of the second list need little CPU.
-E2E_UNTIMED=(dash rewind-cluster data operations package pages rewind rooms sale screens studio vendors)
-E2E_LIGHT=(access api archive asleep awake badlink clockcode deploy events feed lateness openid record recorded remotes
-  renewal resume sale-api servers session sources subsamples ticker)
+E2E_UNTIMED=(console dash rewind-cluster data manual operations package pages rewind rooms sale screens studio
+  tutorial vendors)
+E2E_LIGHT=(access api archive asleep awake badlink clockcode deploy events feed lateness openid record recorded
+  reference remotes renewal resume sale-api servers session settings sources subsamples ticker)
 SPEC_TIMEOUT_MS=900000
 
 describe e2e '[FILE…] --release' '30 min' \
