@@ -2,7 +2,7 @@
 import { h, shape } from './dom.js';
 
 /** @import { History, Point } from './types.js' */
-/** @typedef {{title: string, read: (point: Point) => number | null | undefined, format: (value: number) => string, minTop: number}} Series */
+/** @typedef {{title: string, read: (point: Point) => number | null | undefined, format: (value: number) => string, minTop: number, intervalMs?: number}} Series */
 /** @typedef {{time: number, value: number}} Sample */
 
 /** The plot's own units. It is stretched to its card, so the labels are HTML. */
@@ -41,7 +41,7 @@ function runsOf(samples, stepMs) {
  * @param {History} history with at least one point
  * @param {(point: Point) => string} [problemOf] marks the steps for which it has a text
  */
-export function chart({ title, read, format, minTop }, { points, step_seconds: stepSeconds }, problemOf) {
+export function chart({ title, read, format, minTop, intervalMs }, { points, step_seconds: stepSeconds }, problemOf) {
   const stepMs = stepSeconds * 1000;
   const end = points[points.length - 1].time;
   const start = Math.min(points[0].time, end - MINUTE_MS);
@@ -59,7 +59,7 @@ export function chart({ title, read, format, minTop }, { points, step_seconds: s
     timeStyle: end - start < 5 * MINUTE_MS ? 'medium' : 'short',
     hourCycle: 'h23',
   });
-  const curves = runsOf(samples, stepMs).map((run) => {
+  const curves = runsOf(samples, intervalMs ?? stepMs).map((run) => {
     const line = `M${run.map(({ time, value }) => `${xOf(time)} ${Math.round(SIZE * (1 - value / top))}`).join('L')}`;
     return [
       shape('path', { class: 'area', d: `${line}V${SIZE}H${xOf(run[0].time)}Z` }),

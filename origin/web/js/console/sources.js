@@ -81,6 +81,26 @@ function statusOf({ direction, entry, connections }) {
   return { label: 'Connected', tone: causes.length > 0 ? 'warn' : 'good', causes };
 }
 
+/**
+ * A sentence for each failing camera and restream, by the name of its stream.
+ * @param {Connection[]} connections
+ */
+export function failuresByStream(connections) {
+  const pulled = new Set(
+    connections
+      .filter(({ direction, state }) => direction === 'pull' && state === 'connected')
+      .map(({ stream }) => stream),
+  );
+  /** @type {Map<string, Set<string>>} */
+  const failures = new Map();
+  for (const { id, direction, stream, state, problem } of connections) {
+    if (!problem || state === 'connected' || (direction === 'pull' && pulled.has(stream))) continue;
+    const sentence = `${direction === 'pull' ? 'The camera' : `The restream ${id}`} fails: ${problem}`;
+    failures.set(stream, (failures.get(stream) ?? new Set()).add(sentence));
+  }
+  return failures;
+}
+
 /** @param {[string, Source]} keyed */
 function sourceRow([key, source]) {
   const { id, direction, streams, url, connections, entry, section } = source;

@@ -4,6 +4,7 @@ import { get } from './api.js';
 import { h, render } from './dom.js';
 import { capitalized, count, percent, protocolName } from './format.js';
 import { streamAddress } from './routes.js';
+import { failuresByStream } from './sources.js';
 import { charts, countriesCard } from './stream-history.js';
 import { treeCard } from './stream-tree.js';
 import { refreshThumbnails, thumbnail } from './thumbnails.js';
@@ -43,14 +44,6 @@ function labelsOf(stream) {
 function problemsOf({ warnings = [], health, recording }) {
   const upload = recording?.upload?.problem ? [`Recording: ${recording.upload.problem}`] : [];
   return [...(health?.problems ?? []).map(({ message }) => message), ...warnings, ...upload];
-}
-
-/** @param {Connection[]} connections */
-function failuresOf(connections) {
-  const failing = connections.filter(({ state, problem }) => state !== 'connected' && problem);
-  return failing.map(
-    ({ id, direction, problem }) => `${direction === 'pull' ? 'The camera' : `The restream ${id}`} fails: ${problem}`,
-  );
 }
 
 /** @param {Stream} stream */
@@ -115,7 +108,7 @@ export function healthTab(name) {
       get(`streams/${name}/-/history`),
       get('cluster/sources', { stream: name }),
     ]);
-    const problems = new Set([...(stream ? problemsOf(stream) : []), ...failuresOf(sources)]);
+    const problems = new Set([...(stream ? problemsOf(stream) : []), ...(failuresByStream(sources).get(name) ?? [])]);
     const quality = stream?.quality;
     const viewers = quality?.viewers ?? (stream?.viewers ?? 0) + (stream?.hls_viewers ?? 0);
     render(

@@ -9,6 +9,8 @@ import { card, emptyState, note } from './widgets.js';
 /** @import { History } from './types.js' */
 
 const COUNTRIES_SHOWN = 8;
+/** A player reports once a minute, so a small audience leaves steps without a value. */
+const REPORT_INTERVAL_MS = 60_000;
 const countryNames = new Intl.DisplayNames('en', { type: 'region' });
 
 /** @type {Series} */
@@ -23,9 +25,16 @@ const INPUT = {
 /** @type {Series[]} */
 const QUALITY = [
   { title: 'Latency', read: (point) => point.latency_ms, format: milliseconds, minTop: 100 },
-  { title: 'Start-up time', read: (point) => point.startup_ms, format: milliseconds, minTop: 100 },
-  { title: 'Time stalled', read: (point) => point.rebuffering_ratio, format: percent, minTop: 0.01 },
+
+  {
+    title: 'Time stalled',
+    read: (point) => point.rebuffering_ratio,
+    format: percent,
+    minTop: 0.01,
+    intervalMs: REPORT_INTERVAL_MS,
+  },
   { title: 'Viewers’ bitrate', read: (point) => point.bitrate, format: bitrate, minTop: 100_000 },
+  { title: 'Start-up time', read: (point) => point.startup_ms, format: milliseconds, minTop: 100 },
   { title: 'WebRTC packet loss', read: (point) => point.packet_loss, format: percent, minTop: 0.01 },
 ];
 
@@ -40,7 +49,7 @@ function watchTime({ points }) {
     minutes += point.watch_seconds / 60;
     sums.set(point, minutes);
   }
-  const format = (/** @type {number} */ value) => (value < 1 ? lasted(value * 60) : `${count(value)} min`);
+  const format = (/** @type {number} */ value) => (value < 1 ? lasted(value * 60) : `${count(Math.floor(value))} min`);
   return { title: 'Watch time, summed', read: (point) => sums.get(point), format, minTop: 1 };
 }
 

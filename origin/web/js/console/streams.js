@@ -9,6 +9,7 @@ import { select } from './forms.js';
 import { Pager, noMatch } from './pager.js';
 import { streamAddress } from './routes.js';
 import { isRelay, mayManage } from './session.js';
+import { failuresByStream } from './sources.js';
 import { refreshThumbnails, thumbnail } from './thumbnails.js';
 import {
   actions,
@@ -25,7 +26,7 @@ import {
 } from './widgets.js';
 
 /** @import { Tone } from '../ui.js' */
-/** @import { StreamSummary, View } from './types.js' */
+/** @import { Connection, StreamSummary, View } from './types.js' */
 
 /** The settings may have thousands of entries, and seldom change. */
 const SETTINGS_MAX_AGE_MS = 30_000;
@@ -133,8 +134,11 @@ export function streamsView() {
   }
 
   async function refresh() {
-    /** @type {{streams: StreamSummary[], unreachable: string[]}} */
-    const { streams: owned, unreachable } = await get('cluster/streams');
+    /** @type {[{streams: StreamSummary[], unreachable: string[]}, {sources: Connection[]}]} */
+    const [{ streams: owned, unreachable }, { sources }] = await Promise.all([
+      get('cluster/streams'),
+      get('cluster/sources'),
+    ]);
     try {
       if (mayManage() && performance.now() - configured.at > SETTINGS_MAX_AGE_MS)
         configured = { at: performance.now(), names: await namesInSettings() };
@@ -145,11 +149,13 @@ export function streamsView() {
         .filter((name) => !names.has(name))
         .map((name) => ({ name, state: 'offline', viewers: 0, problems: [] }));
       streams = [...owned.sort((a, b) => collator.compare(a.name, b.name)), ...offline];
+      const failures = failuresByStream(sources);
+      for (const stream of streams) stream.problems.push(...(failures.get(stream.name) ?? []));
       render(
         summary,
         `${counted(streams.length, 'stream')} in the cluster, ${count(owned.filter(isLive).length)} live`,
       );
-      render(totals, unreachableBanner(unreachable), totalsOf(owned));
+      render(totals, unreachableBanner(unreachable), totalsOf(streams));
       draw();
       refreshThumbnails(THUMBNAIL_MAX_AGE_MS);
     }

@@ -133,7 +133,8 @@ export const figures = (values, style = 'tiles') =>
 export function copyable(label, text, extra) {
   const field = h('input', { class: 'mono', readonly: true, value: text });
   field.onfocus = () => field.select();
-  const copier = rowButton('Copy', label, () => copy(text, copier));
+  const copier = button('Copy', () => copy(text, copier), 'small');
+  copier.title = label;
   return h('div', { class: 'copy' }, h('label', {}, label, field), actions(copier, extra));
 }
 
