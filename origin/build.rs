@@ -34,7 +34,7 @@ fn main() -> Result<(), Error> {
     println!("cargo::rerun-if-changed={}", web.display());
 
     let mut sources = Vec::new();
-    for folder in ["", "css", "js", "img", "sdk"] {
+    for folder in ["", "css", "js", "js/console", "img", "sdk"] {
         collect(&web, folder, &mut sources)?;
     }
     let fetched = FETCHED.map(|(name, path)| (name.to_owned(), web.join(path)));

@@ -11,6 +11,7 @@ use headwater_mesh::Mesh;
 use headwater_observe::Observer;
 use headwater_record::RecordService;
 use headwater_room::{Replica, RoomService};
+use headwater_settings::{SettingsService, Store};
 use headwater_sources::{Sources, Standbys};
 use headwater_sports::Sports;
 use headwater_webrtc::WebRtcService;
@@ -28,6 +29,7 @@ pub(crate) struct Capabilities {
     pub(crate) sports: Arc<Sports>,
     pub(crate) standbys: Arc<Standbys>,
     pub(crate) observer: Arc<Observer>,
+    pub(crate) settings: Arc<SettingsService>,
 }
 
 impl Capabilities {
@@ -38,6 +40,7 @@ impl Capabilities {
         rules: &mut StreamRules,
         replica: Arc<Replica>,
         keys: Arc<ContentKeys>,
+        store: Arc<Store>,
     ) -> Self {
         let observer = Observer::new(context, app.probes());
         let webrtc = WebRtcService::new(
@@ -58,6 +61,7 @@ impl Capabilities {
         );
         let ads = AdService::new(context, rules.share());
         let standbys = Standbys::new(context);
+        let settings = SettingsService::new(context, store, versions.releases());
         let all: Vec<Arc<dyn Capability>> = vec![
             webrtc.clone(),
             Mesh::new(context, Arc::clone(&app.bridge)),
@@ -69,9 +73,10 @@ impl Capabilities {
             sports.clone(),
             Sources::new(context, rules.share()),
             standbys.clone(),
+            settings.clone(),
             // Last, since the others have events to send as they finish.
             observer.clone(),
         ];
-        Self { all, webrtc, rooms, ads, recordings, sports, standbys, observer }
+        Self { all, webrtc, rooms, ads, recordings, sports, standbys, observer, settings }
     }
 }

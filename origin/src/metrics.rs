@@ -23,6 +23,7 @@ pub fn install() {
         headwater_relay::METRICS,
         headwater_room::METRICS,
         headwater_rtmp::METRICS,
+        headwater_settings::METRICS,
         headwater_sfu::METRICS,
         headwater_sources::METRICS,
         headwater_srt::METRICS,

@@ -37,6 +37,7 @@ use headwater_observe::{steering_offer, warn_of_little_memory};
 use headwater_relay::pulls::Pulls;
 use headwater_room::{Replica, Replicated, RoomService};
 use headwater_rtmp::{RtmpDeps, RtmpOptions, RtmpServer};
+use headwater_settings::Store;
 use headwater_sfu::{Sfu, SfuError};
 use headwater_srt::{SrtDeps, SrtServer};
 use headwater_tls::HttpsClient;
@@ -58,7 +59,7 @@ use crate::access::SharedAccess;
 use crate::app::{Addresses, App, TlsAddresses};
 use crate::bind_errors::BindErrors;
 use crate::capabilities::Capabilities;
-use crate::config::Config;
+use crate::config::{Config, SCHEMAS};
 use crate::http::{HlsAudio, Routes, Services, Site};
 use crate::quorum::Quorum;
 pub use crate::reload::Reloader;
@@ -134,9 +135,12 @@ impl Node {
         let client = HttpsClient::default();
         let backend = Arc::new(NodeBackend::new(cluster.clone(), client.clone()));
         access.connect(backend.clone());
-        let shared_access = SharedAccess::new(access.clone(), cluster.clone(), settings);
+        let store = Store::new(cluster.clone(), SCHEMAS, Arc::clone(&tree));
+        let in_force = store.take();
+        let shared_access =
+            SharedAccess::new(access.clone(), cluster.clone(), settings, in_force.access);
         let config = Arc::new(config);
-        let (current, reloads) = watch::channel(Arc::clone(&tree));
+        let (current, reloads) = watch::channel(in_force.tree);
         let mut rules = StreamRules::new(cluster.clone(), reloads.clone());
         let keys = ContentKeys::new(rules.share(), cluster.clone(), client.clone());
         let protected = Arc::clone(&keys);
@@ -194,13 +198,15 @@ impl Node {
         // Cannot fail: it is only set here.
         let _ = app.addresses.set(addresses.clone());
         let context = app.context(reloads, client);
-        let capabilities = Capabilities::new(&app, &context, &mut rules, replica, keys);
+        let capabilities =
+            Capabilities::new(&app, &context, &mut rules, replica, keys, Arc::clone(&store));
         let services = Arc::new(Services {
             reloader: Reloader::new(
                 &app,
                 current,
                 Arc::clone(&shared_access),
-                capabilities.all.clone(),
+                store,
+                &capabilities,
             ),
             capabilities,
             access: shared_access,
@@ -265,7 +271,9 @@ impl Node {
         let record = record.transpose()?;
         let mut players = None;
         let capabilities = &services.capabilities;
-        app.cluster.serve_calls(Arc::new(Calls(app.access.clone(), capabilities.all.clone())));
+        let mut answering = capabilities.all.clone();
+        answering.push(Arc::new(Site::whole(&app, &context, &services)));
+        app.cluster.serve_calls(Arc::new(Calls(app.access.clone(), answering)));
         if tree.cluster.ephemeral {
             background.spawn(fail_on_removal(app.cluster.clone(), app.health.clone()));
         }
@@ -283,10 +291,11 @@ impl Node {
         background.spawn(audio::resume_bridges(app.streams.clone(), app.bridges.clone()));
         let reloaded = Arc::clone(&context);
         let ladder_of = move |stream: &_| options::ladder(&reloaded.config(), stream);
-        background.spawn(video::run(
+        background.spawn(video::follow(
             app.streams.clone(),
             options::video(app.config.tree()),
             ladder_of,
+            context.reloads.clone(),
         ));
         if let Some(http) = http {
             let packager = app.packager.clone();

@@ -1,9 +1,11 @@
-//! Applies a changed configuration to the running node.
+//! Applies a changed file, and changed stored settings, to the running node.
 
 use crate::app::App;
 use crate::config::{Config, SCHEMAS};
+use headwater_access::Settings;
 use headwater_config::Tree;
 use headwater_context::Capability;
+use headwater_settings::{Configured, InForce, Store};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
 
@@ -11,6 +13,7 @@ use anyhow::Context as _;
 use parking_lot::Mutex;
 
 use crate::access::SharedAccess;
+use crate::capabilities::Capabilities;
 
 /// The node's keys that start like this take effect at once, as do the sections that can be repeated.
 const RELOADED: &[&str] = &[
@@ -33,9 +36,23 @@ pub struct Reloader {
     current: watch::Sender<Arc<Tree>>,
     access: Arc<SharedAccess>,
     capabilities: Vec<Arc<dyn Capability>>,
+    store: Arc<Store>,
     load: OnceLock<Load>,
     /// Keeps an older file from being applied after a newer one.
     turn: Mutex<()>,
+}
+
+impl Configured for Reloader {
+    fn check(&self, new: &Tree) -> anyhow::Result<()> {
+        self.capabilities.iter().try_for_each(|capability| capability.check_reload(new))
+    }
+
+    fn apply_stored(&self) {
+        let _turn = self.turn.lock();
+        if let Some(in_force) = self.store.changes() {
+            self.put_in_force(None, in_force);
+        }
+    }
 }
 
 impl Reloader {
@@ -43,11 +60,15 @@ impl Reloader {
         app: &Arc<App>,
         current: watch::Sender<Arc<Tree>>,
         access: Arc<SharedAccess>,
-        capabilities: Vec<Arc<dyn Capability>>,
+        store: Arc<Store>,
+        named: &Capabilities,
     ) -> Arc<Self> {
         app.sessions.set_client_share(current.borrow().limits.client_connection_share);
         let (load, turn) = Default::default();
-        Arc::new(Self { app: Arc::clone(app), current, access, capabilities, load, turn })
+        let (app, capabilities) = (Arc::clone(app), named.all.clone());
+        let reloader = Arc::new(Self { app, current, access, capabilities, store, load, turn });
+        named.settings.connect(Arc::<Self>::downgrade(&reloader));
+        reloader
     }
 
     /// Sets where [`Self::reload`] gets the configuration. Only the first call has an effect.
@@ -77,14 +98,19 @@ impl Reloader {
         reloaded
     }
 
+    fn put_in_force(&self, own_access: Option<Settings>, InForce { tree, access }: InForce) {
+        self.access.configure(own_access, access);
+        let old = self.current.send_replace(Arc::clone(&tree));
+        self.capabilities.iter().for_each(|capability| capability.reloaded(&old, &tree));
+    }
+
     fn apply(&self) -> anyhow::Result<Vec<String>> {
         let _turn = self.turn.lock();
         let config = self.load.get().context("this node has no configuration to read again")?()?;
         let new = config.tree();
-        self.capabilities.iter().try_for_each(|capability| capability.check_reload(new))?;
-        self.access.configure(new.access_settings()?);
-        let old = self.current.send_replace(Arc::clone(new));
-        self.capabilities.iter().for_each(|capability| capability.reloaded(&old, new));
+        let own_access = new.access_settings()?;
+        let in_force = self.store.reload(Arc::clone(new), |merged| self.check(merged))?;
+        self.put_in_force(Some(own_access), in_force);
         if let Some(sfu) = &*self.app.sfu.load() {
             sfu.limit_load(new.limits.webrtc_load);
         }

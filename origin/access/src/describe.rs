@@ -12,7 +12,7 @@ impl Settings {
     pub fn describe(&self) -> Vec<String> {
         if self.is_incomplete {
             let line = "NOBODY may publish or play, and only this machine may use the API: the \
-                        [auth] of an origin cannot be read.";
+                        [auth] of an origin cannot be read, or a stored setting.";
             return vec![line.into()];
         }
         let mut lines = Vec::new();
@@ -49,7 +49,7 @@ impl Settings {
         } else {
             lines.push("Only this machine may publish and play.".into());
         }
-        let (readers, admins) = match self.takes_credentials() {
+        let (readers, admins) = match self.knows_clients() {
             true => (
                 "This machine, and clients with the right `api`,",
                 "this machine, and clients with the right `admin`,",
@@ -60,6 +60,10 @@ impl Settings {
         lines
             .push(format!("{readers} may read the API and metrics; {admins} may change the node."));
         lines
+    }
+
+    fn knows_clients(&self) -> bool {
+        self.takes_credentials() || self.cluster_key.is_some()
     }
 
     fn describe_streams(&self, rule: Option<&Rule>) -> String {
@@ -73,7 +77,7 @@ impl Settings {
             places.filter(|it| !it.is_empty()).map(|it| format!(" in {it}")).collect();
         let who = |audience, place: &str| match audience {
             Audience::Anyone => format!("ANYONE{place}"),
-            Audience::Token if self.takes_credentials() => {
+            Audience::Token if self.knows_clients() => {
                 format!("clients with credentials{place}")
             }
             Audience::Token | Audience::Nobody => "nobody".to_owned(),

@@ -289,7 +289,10 @@ impl Access {
             };
         }
         let may_get_more = request.action == Action::Look && !anonymous.admin;
-        if may_get_more && policy.is_protected && !request.credentials.is_empty() {
+        if may_get_more
+            && policy.checks_credentials(request.action)
+            && !request.credentials.is_empty()
+        {
             // An open node shows addresses to an operator who has signed in.
             let identified = self.identifier.identify(policy, request).await;
             return identified
@@ -316,7 +319,9 @@ impl Access {
                 public: true,
                 ..Grant::default()
             })),
-            Err(denied) if !policy.is_protected => Err(Reason::NoRight.because(denied.to_string())),
+            Err(denied) if !policy.checks_credentials(request.action) => {
+                Err(Reason::NoRight.because(denied.to_string()))
+            }
             Err(_) if policy.settings.is_incomplete => policy.check_complete().map(|()| None),
             // Browsers add a remembered password, and their address, to any site's requests.
             Err(_)
@@ -564,6 +569,28 @@ impl Access {
     pub fn is_proxy(&self, peer: IpAddr) -> bool {
         let peer = peer.to_canonical();
         self.policy.load().settings.proxies.iter().any(|network| network.contains(&peer))
+    }
+
+    /// The `iss` and the `aud` that tokens must have.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn issuer_and_audience(&self) -> (Option<String>, Option<String>) {
+        let settings = &self.policy.load().settings;
+        (settings.issuer.clone(), settings.audience.clone())
+    }
+
+    /// The countries of addresses, if `[auth] geo` is set.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn geo(&self) -> Option<crate::Geo> {
+        self.policy.load().settings.geo.clone()
+    }
+
+    /// The address of a session's client, also behind a proxy.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn address_of(&self, session: SessionId) -> Option<IpAddr> {
+        self.tickets.address_of(session)
     }
 
     /// Whether clients can log in with a password.

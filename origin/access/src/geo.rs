@@ -26,7 +26,8 @@ impl Geo {
     }
 
     /// The ISO 3166 code of the country, if the database has one.
-    pub(crate) fn country(&self, address: IpAddr) -> Option<String> {
+    #[must_use]
+    pub fn country(&self, address: IpAddr) -> Option<String> {
         let record = self.0.lookup(address).ok()?;
         // MaxMind and DB-IP use the first layout, IPinfo the second.
         let nested = record.decode_path(&path!["country", "iso_code"]).ok().flatten();

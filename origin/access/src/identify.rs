@@ -45,7 +45,7 @@ const NONCE_PERIOD_SECONDS: u64 = 30;
 pub(crate) type Verdict = Result<Grant, Refusal>;
 
 /// The current time in Unix seconds. Unlike the node's clock, it follows corrections.
-pub(crate) fn unix_now() -> u64 {
+pub fn unix_now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
 }
 
@@ -164,7 +164,7 @@ impl Identifier {
             let why = format!("a token or password may have at most {TOKEN_BYTES_MAX} bytes");
             return Err(Reason::TokenMalformed.because(why));
         }
-        let user = settings.users.iter().find(|it| Some(&it.name) == credentials.user.as_ref());
+        let user = credentials.user.as_ref().and_then(|name| policy.user(name));
         let undecided = match (credentials.jwt(), user) {
             (Some(token), _) => {
                 self.refresh_keys_for(policy, token).await;

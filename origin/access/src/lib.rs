@@ -23,6 +23,7 @@ mod operator_token;
 mod pass;
 pub mod password;
 mod pattern;
+mod pattern_index;
 mod playback;
 mod policy;
 mod question;
@@ -35,6 +36,7 @@ mod settings;
 #[doc(hidden)]
 pub mod shares;
 pub mod signing;
+mod stored;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -61,6 +63,8 @@ pub use room::RoomRights;
 pub use room::{CLERK, SaleRights};
 pub use settings::{Audience, Key, Rule, Secret, Settings, User};
 pub use tickets::Ticket;
+#[doc(hidden)]
+pub use {pattern_index::PatternIndex, stored::StoredAccess};
 
 /// Parses untrusted text as a token, a pass and a query, for fuzzing.
 #[doc(hidden)]

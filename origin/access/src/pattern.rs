@@ -32,6 +32,12 @@ impl StreamGlob {
         (valid && segments && !text.contains("***")).then(|| Self(text.to_owned()))
     }
 
+    /// The pattern's text.
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
     /// Whether `name` matches.
     #[must_use]
     pub fn matches(&self, name: &StreamName) -> bool {
@@ -39,11 +45,15 @@ impl StreamGlob {
     }
 
     /// Whether it matches whatever `other` does, judged by names that no literal would match.
-    pub(crate) fn covers(&self, other: &Self) -> bool {
-        ["q7z", "x3j/k9v"].into_iter().all(|deep| {
-            let example = other.0.replace("**", deep).replace('*', "w5y");
-            StreamName::parse(&example).is_ok_and(|name| self.matches(&name))
-        })
+    #[doc(hidden)]
+    #[must_use]
+    pub fn covers(&self, other: &Self) -> bool {
+        let Some((start, _)) = self.0.split_once('*') else { return self == other };
+        other.0.starts_with(start)
+            && ["q7z", "x3j/k9v"].into_iter().all(|deep| {
+                let example = other.0.replace("**", deep).replace('*', "w5y");
+                StreamName::parse(&example).is_ok_and(|name| self.matches(&name))
+            })
     }
 }
 

@@ -1,5 +1,6 @@
 //! The settings in force, with their keys parsed, and what the rules say about a request.
 
+use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -7,10 +8,14 @@ use headwater_media::StreamName;
 use ipnet::IpNet;
 
 use crate::jwks::KeySet;
+use crate::pattern_index::PatternIndex;
 use crate::question::{AccessRequest, Action, Grant};
 use crate::refusal::{Reason, Refusal};
-use crate::settings::{Audience, Rule, Settings};
+use crate::settings::{Audience, Rule, Settings, User};
 use crate::token::{Token, Verifier};
+
+/// So few rules are tried faster than they are looked up.
+const SCANNED_RULES_MAX: usize = 8;
 
 /// Whose key has signed a token.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -25,13 +30,16 @@ pub(crate) struct Policy {
     pub(crate) settings: Settings,
     pub(crate) is_protected: bool,
     keys: Vec<Verifier>,
+    rules: PatternIndex,
+    /// The position of the first user of each name.
+    users: HashMap<String, usize>,
     pub(crate) key_sets: Vec<Arc<KeySet>>,
 }
 
 impl Policy {
     /// Key sets that `before` has already fetched are kept.
     pub(crate) fn new(settings: Settings, before: &[Arc<KeySet>]) -> Self {
-        let keys = settings.keys.iter().filter_map(|key| {
+        let keys = settings.keys.iter().chain(&settings.cluster_key).filter_map(|key| {
             Verifier::new(key).inspect_err(|error| tracing::error!(error, "skipping a key")).ok()
         });
         let key_sets = settings.jwks.iter().map(|url| {
@@ -39,7 +47,32 @@ impl Policy {
             known.unwrap_or_else(|| Arc::new(KeySet::new(url.clone())))
         });
         let (keys, key_sets) = (keys.collect(), key_sets.collect());
-        Self { is_protected: settings.is_protected(), keys, key_sets, settings }
+        let rules =
+            PatternIndex::new(settings.rules.iter().map(|rule| rule.streams.as_str()).enumerate());
+        let users = settings.users.iter().enumerate().rev();
+        let users = users.map(|(position, user)| (user.name.clone(), position)).collect();
+        Self { is_protected: settings.is_protected(), keys, rules, users, key_sets, settings }
+    }
+
+    /// The cluster's own tokens open the API of an unprotected node too, so that an operator who deletes
+    /// the last rule is not locked out.
+    pub(crate) fn checks_credentials(&self, action: Action) -> bool {
+        let is_for_api = matches!(action, Action::Look | Action::Admin);
+        self.is_protected || is_for_api && self.settings.cluster_key.is_some()
+    }
+
+    pub(crate) fn user(&self, name: &str) -> Option<&User> {
+        self.settings.users.get(*self.users.get(name)?)
+    }
+
+    fn first_rule(&self, stream: &StreamName) -> Option<&Rule> {
+        let rules = &self.settings.rules;
+        let matches = |rule: &Rule| rule.streams.matches(stream);
+        if rules.len() <= SCANNED_RULES_MAX {
+            return rules.iter().find(|rule| matches(rule));
+        }
+        let candidates = self.rules.candidates(stream);
+        rules.get(candidates.filter(|position| rules.get(*position).is_some_and(matches)).min()?)
     }
 
     /// `None` if no key verifies the token.
@@ -56,7 +89,7 @@ impl Policy {
             return Ok(());
         }
         Err(Reason::Unavailable.because(
-            "this node cannot read the [auth] of an origin, and its log says why: use another node",
+            "this node cannot read the [auth] of an origin or a stored setting, and its log says why: use another node",
         ))
     }
 
@@ -66,8 +99,7 @@ impl Policy {
         action: Action,
         stream: Option<&StreamName>,
     ) -> (Option<&Rule>, Audience) {
-        let matches = |rule: &&Rule| stream.is_some_and(|stream| rule.streams.matches(stream));
-        let rule = self.settings.rules.iter().find(matches);
+        let rule = stream.and_then(|stream| self.first_rule(stream));
         let (play, publish) = self.settings.audiences(rule);
         (rule, if action == Action::Play { play } else { publish })
     }

@@ -119,6 +119,13 @@ pub struct Settings {
     pub(crate) origin_has_webhook: bool,
     /// Origins have users, so clients must be offered to log in.
     pub(crate) origin_has_users: bool,
+    /// No file protects the cluster, but stored settings do.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub relies_on_stored: bool,
+    /// Verifies the tokens that the API signs.
+    #[serde(skip)]
+    pub(crate) cluster_key: Option<Key>,
     /// An origin's settings could not be read.
     #[serde(skip)]
     pub(crate) is_incomplete: bool,
@@ -150,6 +157,8 @@ impl Default for Settings {
             origin_checks_credentials: false,
             origin_has_webhook: false,
             origin_has_users: false,
+            relies_on_stored: false,
+            cluster_key: None,
             is_incomplete: false,
             proxies: Vec::new(),
             geo: None,
@@ -163,7 +172,10 @@ impl Settings {
     /// credentials to publish and play, like everybody.
     #[must_use]
     pub fn is_protected(&self) -> bool {
-        self.takes_credentials() || !self.rules.is_empty() || self.is_incomplete
+        self.takes_credentials()
+            || !self.rules.is_empty()
+            || self.is_incomplete
+            || self.relies_on_stored
     }
 
     /// Notes that an origin's settings cannot be read. Only the node's own machine is then
@@ -218,6 +230,7 @@ impl Settings {
             (self.open, self.short_lived) = (other.open, other.short_lived);
         }
         self.open &= other.open;
+        self.relies_on_stored |= other.relies_on_stored;
         self.strict |= other.strict;
         add_new(&mut self.keys, other.keys, |one, other| one == other);
         add_new(&mut self.jwks, other.jwks, |one, other| one == other);

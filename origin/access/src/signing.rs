@@ -7,6 +7,8 @@ use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD};
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use serde_json::Value;
 
+#[doc(hidden)]
+pub use crate::identify::unix_now;
 use crate::token::decode;
 
 const NO_RANDOMNESS: &str = "the system's random number generator failed";
@@ -26,7 +28,16 @@ pub fn random_text(bytes: usize) -> Result<String, &'static str> {
 /// # Errors
 /// The system has no randomness.
 pub fn new_key_pair() -> Result<(String, String), &'static str> {
-    let pair = Ed25519KeyPair::generate().map_err(|_| NO_RANDOMNESS)?;
+    in_pem(&Ed25519KeyPair::generate().map_err(|_| NO_RANDOMNESS)?)
+}
+
+/// The same for the key that 32 secret bytes give.
+#[doc(hidden)]
+pub fn key_pair_of(seed: &[u8]) -> Result<(String, String), &'static str> {
+    in_pem(&Ed25519KeyPair::from_seed_unchecked(seed).map_err(|_| "a seed has 32 bytes")?)
+}
+
+fn in_pem(pair: &Ed25519KeyPair) -> Result<(String, String), &'static str> {
     let private = pair.to_pkcs8v1().map_err(|_| "cannot encode the key")?;
     let public = pair.public_key().as_der().map_err(|_| "cannot encode the key")?;
     // Both fit one line.

@@ -46,6 +46,7 @@ pub struct Ticket {
 }
 
 struct Entry {
+    address: IpAddr,
     grant: Grant,
     _counted: Option<Counted>,
     /// A hash of the credentials, if the client will repeat them.
@@ -140,6 +141,10 @@ pub(crate) struct Tickets {
 }
 
 impl Tickets {
+    pub(crate) fn address_of(&self, session: SessionId) -> Option<IpAddr> {
+        self.open.get(&session).map(|entry| entry.address)
+    }
+
     pub(crate) fn new(identifier: Arc<Identifier>) -> Self {
         Self {
             identifier,
@@ -192,6 +197,7 @@ impl Tickets {
         let credentials = &request.credentials;
         let term = Mutex::new(Term { expires: grant.expires, token: grant.token, lease });
         let entry = Arc::new(Entry {
+            address: request.address,
             grant,
             _counted: counted,
             credentials: credentials.in_header.then(|| hash(&credentials.fields())),

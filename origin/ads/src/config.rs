@@ -1,7 +1,9 @@
 //! `[[ads]]`.
 
 use headwater_access::StreamGlob;
-use headwater_config::{Findings, HttpUrl, List, Schema, Tree, require_streams, section};
+use headwater_config::{
+    Findings, HttpUrl, List, Schema, Selection, Traits, Tree, require_streams, section,
+};
 
 section! {
     /// Ads in a stream's breaks; repeat the section for more. The first whose pattern matches a stream
@@ -18,8 +20,18 @@ section! {
 }
 
 impl List for Ads {
-    fn validate(&self, _: &[Self], _: &mut Vec<String>) -> Result<(), String> {
+    const TRAITS: Traits = Traits::ORDERED;
+
+    fn validate(&self, _: &mut Vec<String>) -> Result<(), String> {
         require_streams(&self.streams)
+    }
+
+    fn streams(&self) -> Selection<'_> {
+        Selection::matching(&self.streams)
+    }
+
+    fn for_relays(&self) -> Option<Self> {
+        Some(Self { vast: None, ..self.clone() })
     }
 }
 

@@ -18,7 +18,7 @@ pub use self::metric_help::METRICS;
 pub use self::vast::fuzz_target;
 use async_trait::async_trait;
 use headwater_access::StreamGlob;
-use headwater_config::{Tree, matches_any};
+use headwater_config::Tree;
 use headwater_context::Capability;
 use headwater_context::Context;
 use headwater_context::stream_rules::{Rule, Rules};
@@ -62,6 +62,7 @@ pub struct AdRule {
 }
 
 impl Rule for AdRule {
+    type Section = Ads;
     type Streams = Vec<StreamGlob>;
     const MEMBER: &'static str = "ads";
     const SECTION: &'static str = "an [[ads]]";
@@ -287,7 +288,7 @@ impl AdService {
     async fn fill(&self, stream: &StreamName, one: &AdBreak) -> Option<AdBreak> {
         let (now, length_ms) = (self.context.clock.now(), (one.end().0 - one.start) / 1_000);
         let config = self.context.config();
-        let own = config.list::<Ads>().iter().find(|ads| matches_any(&ads.streams, stream))?;
+        let own = config.first_for::<Ads>(stream)?;
         let name = stream.as_str().replace('/', "%2F");
         let url = own.vast.as_ref()?.as_str().replace("[STREAM]", &name);
         let filled = match vast::fetch(&self.context.client, &url, now, length_ms as u64).await {

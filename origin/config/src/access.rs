@@ -1,8 +1,8 @@
 //! Turns `[auth]` and the TLS sections into settings, reading the files that they name.
 
-use crate::{AuthRule, AuthUser, Tree};
+use crate::{AuthKey, AuthRule, AuthUser, Tree};
 use anyhow::Context as _;
-use headwater_access::{Geo, Rule, Secret, Settings, User};
+use headwater_access::{Geo, Rule, Secret, Settings, StoredAccess, User};
 use headwater_tls::CertificateFiles;
 
 impl Tree {
@@ -35,6 +35,19 @@ impl Tree {
         let sessions = self.limits.sessions;
         settings.limits.viewer_sessions = (sessions * limits.client_connection_share).div_ceil(100);
         Ok(settings)
+    }
+
+    /// The stored keys, users and rules. On a relay, those with a secret are blank.
+    pub fn stored_access(&self) -> StoredAccess {
+        let (keys, users) = (self.by_source::<AuthKey>().1, self.by_source::<AuthUser>().1);
+        StoredAccess {
+            keys: keys.iter().filter_map(AuthKey::key).collect(),
+            users: users.iter().filter(|user| user.name.is_some()).map(user).collect(),
+            rules: self.by_source().1.iter().flat_map(rules).collect(),
+            origin_has_users: users.iter().any(|user| user.name.is_none()),
+            origin_has_secrets: keys.iter().any(|key| key.key().is_none()),
+            ..StoredAccess::default()
+        }
     }
 
     /// The certificate in `[http.tls]`.

@@ -7,7 +7,7 @@ use http::Uri;
 use ipnet::IpNet;
 
 use crate::page_origin::PageOrigin;
-use crate::value::{Input, Item, Value, keywords, quoted, quoted_list};
+use crate::value::{HIDDEN, Input, Item, Value, keywords, quoted, quoted_list};
 
 /// Implements [`Item`] for types with `Display`.
 macro_rules! lists {
@@ -107,6 +107,9 @@ impl Value for HttpUrl {
     }
     fn read(input: Input<'_>) -> Option<Self> {
         Self::parse(input.text()?)
+    }
+    fn masked(&self) -> String {
+        quoted(&format!("{self:?}/{HIDDEN}"))
     }
     fn render(&self) -> String {
         quoted(&self.0)

@@ -3,7 +3,7 @@
 use http::request::Builder;
 use http::{HeaderName, HeaderValue};
 
-use crate::value::{Input, Value, quoted_list};
+use crate::value::{HIDDEN, Input, Value, quoted_list};
 
 /// Written as `NAME: VALUE` or `NAME=VALUE`.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -35,6 +35,9 @@ impl Value for Vec<Header> {
     }
     fn read(input: Input<'_>) -> Option<Self> {
         input.items()?.into_iter().map(Header::parse).collect()
+    }
+    fn masked(&self) -> String {
+        quoted_list(self.iter().map(|header| format!("{}: {HIDDEN}", header.name)))
     }
     fn render(&self) -> String {
         quoted_list(self.iter().map(|header| {

@@ -11,6 +11,7 @@ mod cluster;
 mod confusables;
 mod findings;
 mod header;
+pub mod json;
 mod key;
 mod media_values;
 mod mistakes;
@@ -22,6 +23,7 @@ mod reference;
 mod rendition_values;
 mod secrets;
 pub mod section;
+mod stored;
 mod streams;
 mod tables;
 mod tree;
@@ -37,10 +39,12 @@ pub use page_origin::PageOrigin;
 pub use read::{ConfigError, ConfigErrors, FlagValue, Origin, Reader, Sources};
 pub use reference::reference;
 pub use rendition_values::{EncoderName, When};
-pub use section::{KeyDoc, List, Section, SetError, View};
-pub use streams::{matches_any, require_streams};
+pub use section::{KeyDoc, List, Section, SetError, Traits, View};
+pub use stored::{Entry, file_id};
+pub use streams::{Selection, matches_any, require_streams};
+pub use tables::AnyList;
 pub use tree::{Schema, Tree};
 pub use value::{
-    BitRate, ByteSize, HlsAudio, Input, Item, LogFilter, LogFormat, NodeRole, Passphrase,
+    BitRate, ByteSize, HIDDEN, HlsAudio, Input, Item, LogFilter, LogFormat, NodeRole, Passphrase,
     SecondPublisher, Value, all_interfaces, ms, quoted, quoted_list, secs,
 };

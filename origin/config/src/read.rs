@@ -105,7 +105,7 @@ pub struct Reader {
 
 /// What a reader keeps besides the values.
 #[derive(Debug, Default)]
-pub(crate) struct Notes {
+pub struct Notes {
     pub(crate) findings: Findings,
     pub(crate) secrets: Secrets,
     /// Whether a secret that cannot be read leaves its key unset, without an error.

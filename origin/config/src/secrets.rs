@@ -14,7 +14,7 @@ use crate::value::Input;
 const FILE_BYTES_MAX: u64 = 64 << 10;
 
 /// Lists of `NAME=VALUE`, which may also be tables, so that a value alone can be a reference.
-const NAMED_LISTS: [&str; 2] = ["headers", "options"];
+pub(crate) const NAMED_LISTS: [&str; 2] = ["headers", "options"];
 
 /// Where a secret is kept.
 #[derive(Clone, Copy)]

@@ -4,7 +4,7 @@ use std::any::Any;
 use std::fmt;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 
-use crate::{Input, Value};
+use crate::{Input, Selection, Tree, Value};
 
 /// A key with its documentation and value.
 pub struct KeyDoc {
@@ -44,6 +44,16 @@ pub trait Section {
     fn is_secret(&self, _key: &str) -> bool {
         false
     }
+    /// Its keys in order, each with its value as TOML without secrets.
+    #[doc(hidden)]
+    fn masked(&self) -> Vec<(&'static str, String)> {
+        Vec::new()
+    }
+    /// For each key in order, a description of its valid values.
+    #[doc(hidden)]
+    fn allowed(&self) -> Vec<String> {
+        Vec::new()
+    }
 }
 
 pub fn read<T: Value>(input: Input<'_>) -> Result<T, SetError> {
@@ -73,13 +83,62 @@ pub trait Plain: Any + fmt::Debug + Send + Sync + UnwindSafe + RefUnwindSafe {}
 
 impl<T: Any + fmt::Debug + Send + Sync + UnwindSafe + RefUnwindSafe> Plain for T {}
 
+/// What holds for all sections of a list.
+#[derive(Clone, Copy)]
+pub struct Traits {
+    /// The first that matches a stream applies.
+    pub is_ordered: bool,
+    /// To leave one out could let a viewer in.
+    pub protects: bool,
+    /// A capability may refuse a change, in its `check_reload`.
+    pub is_checked_at_reload: bool,
+    /// How many the cluster may store.
+    pub stored_max: usize,
+}
+
+impl Traits {
+    pub const PLAIN: Self = Self {
+        is_ordered: false,
+        protects: false,
+        is_checked_at_reload: false,
+        stored_max: usize::MAX,
+    };
+    pub const ORDERED: Self = Self { is_ordered: true, ..Self::PLAIN };
+    /// For lists of which a viewer's start goes through all.
+    pub const FEW: Self = Self { stored_max: 100, ..Self::PLAIN };
+}
+
 /// A section that can be repeated, such as `[[auth.keys]]`.
 pub trait List: Section + Plain + Default + Clone + PartialEq {
+    const TRAITS: Traits = Traits::PLAIN;
+
     /// Checks the section as a whole.
     ///
     /// # Errors
     /// What is wrong with it, and the remedy.
-    fn validate(&self, earlier: &[Self], warnings: &mut Vec<String>) -> Result<(), String>;
+    fn validate(&self, warnings: &mut Vec<String>) -> Result<(), String>;
+
+    /// Why it cannot be in one list with `other`.
+    fn conflict(&self, _other: &Self) -> Option<String> {
+        None
+    }
+
+    fn streams(&self) -> Selection<'_> {
+        Selection::default()
+    }
+
+    /// What relays get of a stored one, which need not be valid by itself.
+    fn for_relays(&self) -> Option<Self> {
+        None
+    }
+
+    /// Checks that a stored one reaches no further into a node's machine than its file allows.
+    ///
+    /// # Errors
+    /// What it may not use.
+    fn check_reach(&self, _file: &Tree) -> Result<(), String> {
+        Ok(())
+    }
 }
 
 /// A released struct with some of the keys of the section `S`.
@@ -164,6 +223,12 @@ macro_rules! section {
                     _ => return Err($crate::SetError::UnknownKey),
                 }
                 Ok(())
+            }
+            fn masked(&self) -> Vec<(&'static str, String)> {
+                vec![$((stringify!($key), $crate::Value::masked(&self.$key)),)*]
+            }
+            fn allowed(&self) -> Vec<String> {
+                vec![$(<$ty as $crate::Value>::allowed(),)*]
             }
             fn is_secret(&self, key: &str) -> bool {
                 $((key == stringify!($key) && <$ty as $crate::Value>::SECRET))||*

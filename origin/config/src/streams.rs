@@ -16,3 +16,29 @@ pub fn require_streams(streams: &[StreamGlob]) -> Result<(), String> {
         _ => Ok(()),
     }
 }
+
+/// The streams to which a section applies.
+#[derive(Clone, Copy, Default)]
+pub struct Selection<'a> {
+    pub patterns: &'a [StreamGlob],
+    pub names: &'a [StreamName],
+}
+
+impl<'a> Selection<'a> {
+    pub fn matching(patterns: &'a [StreamGlob]) -> Self {
+        Self { patterns, names: &[] }
+    }
+
+    pub fn named(names: &'a [StreamName]) -> Self {
+        Self { patterns: &[], names }
+    }
+
+    pub fn includes(self, stream: &StreamName) -> bool {
+        matches_any(self.patterns, stream) || self.names.contains(stream)
+    }
+
+    pub(crate) fn texts(self) -> impl Iterator<Item = &'a str> {
+        let names = self.names.iter().map(StreamName::as_str);
+        self.patterns.iter().map(StreamGlob::as_str).chain(names)
+    }
+}

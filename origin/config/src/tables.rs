@@ -6,10 +6,10 @@ use toml::de::DeValue;
 
 use crate::read::{Notes, full_key};
 use crate::section::Plain;
-use crate::{Input, List, Origin, Section, key};
+use crate::{Entry, Input, List, Origin, Traits, key};
 
 /// The TOML of a list, and where it stands.
-pub(crate) struct ListInput<'a> {
+pub struct ListInput<'a> {
     pub(crate) value: &'a DeValue<'a>,
     pub(crate) origin: Origin,
     /// Gives the origin of a byte offset.
@@ -17,17 +17,33 @@ pub(crate) struct ListInput<'a> {
 }
 
 /// The repeated sections of any one type.
-pub(crate) trait AnyList: Plain {
+pub trait AnyList: Plain {
     /// A section with the defaults.
-    fn example(&self) -> Box<dyn Section>;
+    fn example(&self) -> Box<dyn Entry>;
+    fn traits(&self) -> Traits;
+    fn entries(&self) -> Vec<&dyn Entry>;
+    /// Appends a copy of an entry of its type.
+    fn add(&mut self, entry: &dyn Entry);
     fn replace(&mut self, input: ListInput<'_>, notes: &mut Notes);
     fn boxed(&self) -> Box<dyn AnyList>;
     fn equals(&self, other: &dyn Any) -> bool;
 }
 
 impl<T: List> AnyList for Vec<T> {
-    fn example(&self) -> Box<dyn Section> {
+    fn example(&self) -> Box<dyn Entry> {
         Box::new(T::default())
+    }
+
+    fn traits(&self) -> Traits {
+        T::TRAITS
+    }
+
+    fn entries(&self) -> Vec<&dyn Entry> {
+        self.iter().map(|entry| entry as &dyn Entry).collect()
+    }
+
+    fn add(&mut self, entry: &dyn Entry) {
+        self.extend((entry as &dyn Any).downcast_ref::<T>().cloned());
     }
 
     fn replace(&mut self, ListInput { value, origin, locate }: ListInput<'_>, notes: &mut Notes) {
@@ -51,7 +67,11 @@ impl<T: List> AnyList for Vec<T> {
                 let path = full_key(name, key.get_ref());
                 is_complete &= notes.note_outcome(&path, &locate(key.span().start), outcome);
             }
-            if is_complete && let Err(message) = item.validate(self, &mut notes.findings.warnings) {
+            let conflict = || self.iter().find_map(|earlier| item.conflict(earlier));
+            if is_complete
+                && let Some(message) =
+                    item.validate(&mut notes.findings.warnings).err().or_else(conflict)
+            {
                 notes.findings.error_at(locate(start), name, notes.secrets.redact(&message));
             }
             self.push(item);

@@ -1,8 +1,8 @@
 //! The configuration as one tree: the node's own sections as fields, and the capabilities' by type.
 
-use std::any::Any;
+use std::any::{Any, TypeId};
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use headwater_media::StreamName;
@@ -10,8 +10,9 @@ use headwater_media::StreamName;
 use crate::node::*;
 use crate::read::full_key;
 use crate::section::Plain;
+use crate::stored::StoredPart;
 use crate::tables::AnyList;
-use crate::{Findings, List, Section, matches_any};
+use crate::{Findings, List, Section};
 
 /// What a capability adds to the configuration.
 #[derive(Clone, Copy)]
@@ -74,6 +75,7 @@ macro_rules! tree {
             $(pub $section: $section_type,)*
             $(pub $list: Vec<$item>,)*
             added: Added,
+            pub(crate) stored: BTreeMap<TypeId, StoredPart>,
             pub(crate) given: BTreeSet<String>,
             pub(crate) warnings: Vec<String>,
         }
@@ -91,7 +93,14 @@ macro_rules! tree {
                 [$(&mut self.$section as &mut dyn Section),*].into_iter().chain(added).collect()
             }
 
-            pub(crate) fn lists(&self) -> Vec<&dyn AnyList> {
+            /// The repeated sections of one type.
+            pub fn list<T: List>(&self) -> &[T] {
+                let added = self.added.lists.iter().map(|list| &**list as &dyn Any);
+                let mut lists = [$(&self.$list as &dyn Any),*].into_iter().chain(added);
+                lists.find_map(|list| list.downcast_ref::<Vec<T>>()).map_or(&[], Vec::as_slice)
+            }
+
+            pub fn lists(&self) -> Vec<&dyn AnyList> {
                 let added = self.added.lists.iter().map(|list| &**list);
                 [$(&self.$list as &dyn AnyList),*].into_iter().chain(added).collect()
             }
@@ -168,13 +177,6 @@ impl Tree {
         found.map(Cow::Borrowed).unwrap_or_default()
     }
 
-    /// A capability's repeated sections.
-    pub fn list<T: List>(&self) -> &[T] {
-        let mut lists = self.added.lists.iter();
-        let found = lists.find_map(|known| (&**known as &dyn Any).downcast_ref::<Vec<T>>());
-        found.map_or(&[], Vec::as_slice)
-    }
-
     /// Whether a key such as `cluster.listen` was set by file, flag or variable.
     pub fn is_given(&self, key: &str) -> bool {
         self.given.contains(key)
@@ -203,7 +205,7 @@ impl Tree {
 
     /// The latency that players of `stream` hold, if any.
     pub fn target_latency(&self, stream: &StreamName) -> Option<Duration> {
-        let rule = self.play_rules.iter().find(|rule| matches_any(&rule.streams, stream));
+        let rule = self.first_for::<PlayRule>(stream);
         let target = rule.map_or(self.play.target_latency, |rule| rule.target_latency);
         (!target.is_zero()).then_some(target)
     }
@@ -242,7 +244,7 @@ mod tests {
     }
 
     impl List for Widget {
-        fn validate(&self, _: &[Self], _: &mut Vec<String>) -> Result<(), String> {
+        fn validate(&self, _: &mut Vec<String>) -> Result<(), String> {
             self.name.as_ref().map(drop).ok_or_else(|| "`name` is missing".into())
         }
     }

@@ -84,7 +84,15 @@ pub trait Value: Sized {
     fn read(input: Input<'_>) -> Option<Self>;
     /// Renders the value as TOML that parses back to the same value.
     fn render(&self) -> String;
+    /// The same with `<hidden>` in place of what is secret.
+    #[doc(hidden)]
+    fn masked(&self) -> String {
+        if Self::SECRET { quoted(HIDDEN) } else { self.render() }
+    }
 }
+
+/// Stands for a secret in what the API returns.
+pub const HIDDEN: &str = "<hidden>";
 
 /// Quotes a string as TOML.
 pub fn quoted(text: &str) -> String {
@@ -193,6 +201,9 @@ impl<T: Value> Value for Option<T> {
     fn render(&self) -> String {
         self.as_ref().map_or_else(|| quoted(""), T::render)
     }
+    fn masked(&self) -> String {
+        self.as_ref().map_or_else(|| quoted(""), T::masked)
+    }
 }
 
 impl Value for Vec<IpAddr> {
@@ -218,6 +229,18 @@ impl Value for PathBuf {
     }
     fn render(&self) -> String {
         quoted(&self.to_string_lossy())
+    }
+}
+
+impl Item for PathBuf {
+    fn allowed() -> String {
+        "a list of folders such as [\"/srv/recordings\"]".into()
+    }
+    fn read(text: &str) -> Option<Self> {
+        (!text.is_empty()).then(|| text.into())
+    }
+    fn text(&self) -> String {
+        self.to_string_lossy().into_owned()
     }
 }
 
@@ -256,6 +279,9 @@ impl Value for Duration {
         quantity(input, units::microseconds).map(Self::from_micros)
     }
     fn render(&self) -> String {
+        if self.is_zero() {
+            return quoted("0s");
+        }
         render_units(u64::try_from(self.as_micros()).unwrap_or(u64::MAX), &DURATION_UNITS)
     }
 }

@@ -26,7 +26,7 @@ use tokio_util::sync::CancellationToken;
 pub struct Context {
     /// The configuration at the node's start, for the keys that need a restart.
     pub startup: Arc<Tree>,
-    /// The configuration as it is reloaded.
+    /// The configuration as it is reloaded, with the stored settings.
     pub reloads: watch::Receiver<Arc<Tree>>,
     pub clock: Clock,
     pub access: Access,
@@ -52,6 +52,12 @@ impl Context {
     /// The configuration as last reloaded.
     pub fn config(&self) -> Arc<Tree> {
         Arc::clone(&self.reloads.borrow())
+    }
+
+    /// This node's name in its cluster.
+    pub fn node_name(&self) -> String {
+        let (view, id) = (self.cluster.view().borrow().clone(), self.cluster.node());
+        view.node(id).map_or_else(|| id.to_string(), |node| node.info.name.to_string())
     }
 
     /// The latency that a stream's players hold unless they choose their own.

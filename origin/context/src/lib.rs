@@ -5,6 +5,7 @@
 
 mod capability;
 mod context;
+pub mod gather;
 pub mod measure;
 pub mod meeting;
 mod metric_help;

@@ -34,7 +34,7 @@ pub fn proposal_problem(error: &ProposeError) -> Problem {
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, slug, title, detail).retry_after(RETRY_SECONDS)
 }
 
-fn shared_problem(error: SharedError) -> Problem {
+pub fn shared_problem(error: SharedError) -> Problem {
     match error {
         SharedError::Propose(error) => proposal_problem(&error),
         other => {

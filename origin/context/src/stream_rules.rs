@@ -1,5 +1,6 @@
 //! Rules that all nodes must know, such as which streams are protected. Each origin stores its own in
 //! the cluster, without keys and addresses, so that no node lacks one for want of a configuration.
+//! Stored settings are on every node anyway, and apply where no file has a rule.
 //!
 //! A rule that cannot be read applies to the streams that it names, or to all if those are unreadable too.
 
@@ -12,7 +13,7 @@ use headwater_cluster::cluster::{Cluster, SharedError};
 use headwater_cluster::command::Role;
 use headwater_cluster::id::NodeId;
 use headwater_cluster::view::View;
-use headwater_config::{Tree, matches_any};
+use headwater_config::{List, Tree, matches_any};
 use headwater_media::StreamName;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
@@ -33,6 +34,7 @@ const REFUSED_INTERVAL: Duration = Duration::from_secs(30);
 
 /// What all nodes know of one section of an origin's configuration.
 pub trait Rule: Serialize + DeserializeOwned + Send + Sync + 'static {
+    type Section: List;
     type Streams: Selector;
     /// The member of the stored entry that lists these rules.
     const MEMBER: &'static str;
@@ -43,7 +45,7 @@ pub trait Rule: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// Whether a removed origin's rules stay until another origin has some of this kind.
     const PROTECTS: bool = false;
 
-    /// A node's rules, in the order of its configuration.
+    /// One rule for each section of the configuration, in order.
     fn all_of(config: &Tree) -> Vec<(Self::Streams, Self)>;
 }
 
@@ -110,6 +112,33 @@ impl<R: Rule> Entry<R> {
     }
 }
 
+/// The rules of a node's file.
+fn in_file<R: Rule>(config: &Tree) -> Vec<(R::Streams, R)> {
+    match config.by_source::<R::Section>().0.len() {
+        0 => Vec::new(),
+        count => R::all_of(config).into_iter().take(count).collect(),
+    }
+}
+
+/// The rules of the stored settings.
+struct ByApi<R: Rule> {
+    config: Arc<Tree>,
+    rules: Vec<Stored<R>>,
+}
+
+impl<R: Rule> ByApi<R> {
+    fn new(config: Arc<Tree>) -> Self {
+        let rules = R::all_of(&config).into_iter().skip(config.by_source::<R::Section>().0.len());
+        Self { rules: rules.map(|(streams, rule)| (Some(streams), Ok(rule))).collect(), config }
+    }
+
+    fn first_match(&self, stream: &StreamName) -> Option<&Result<R, Unreadable>> {
+        let in_file = self.config.by_source::<R::Section>().0.len();
+        let (position, _) = *self.config.all_for::<R::Section>(stream).first()?;
+        self.rules.get(position.checked_sub(in_file)?).map(|(_, rule)| rule)
+    }
+}
+
 /// The rules of one kind, of all origins and of this node.
 pub struct Entries<R: Rule> {
     pub this: NodeId,
@@ -117,6 +146,9 @@ pub struct Entries<R: Rule> {
     applied: Vec<Entry<R>>,
     /// This node's as the others see it.
     own_stored: Option<Entry<R>>,
+    by_api: Option<Arc<ByApi<R>>>,
+    /// Each of them has the stored settings.
+    origins: Vec<NodeId>,
 }
 
 impl<R: Rule> Entries<R> {
@@ -127,11 +159,11 @@ impl<R: Rule> Entries<R> {
     ) -> Self {
         let mut applied: Vec<_> = stored.map(|(node, json)| Entry::read(node, json)).collect();
         let own_stored = applied.extract_if(.., |entry| entry.node == this).last();
-        let own = R::all_of(config).into_iter().map(|(streams, rule)| (Some(streams), Ok(rule)));
+        let own = in_file::<R>(config).into_iter().map(|(streams, rule)| (Some(streams), Ok(rule)));
         applied.push(Entry { node: this, rules: own.collect() });
         // The same order on all nodes, but for a relay's own rules.
         applied.sort_by_key(|entry| (entry.node == this && role == Role::Relay, entry.node));
-        Self { this, applied, own_stored }
+        Self { this, applied, own_stored, by_api: None, origins: Vec::new() }
     }
 
     /// Each node's first rule that matches, in the order in which they apply.
@@ -139,18 +171,30 @@ impl<R: Rule> Entries<R> {
         &self,
         stream: &StreamName,
     ) -> impl Iterator<Item = (NodeId, &Result<R, Unreadable>)> {
-        self.applied.iter().filter_map(move |entry| Some((entry.node, entry.first_match(stream)?)))
+        let in_files = self
+            .applied
+            .iter()
+            .filter_map(move |entry| Some((entry.node, entry.first_match(stream)?)));
+        let mut in_files = in_files.peekable();
+        let by_api = self.by_api(stream).filter(|_| in_files.peek().is_none());
+        in_files.chain(self.origins.iter().filter_map(move |origin| Some((*origin, by_api?))))
+    }
+
+    fn by_api(&self, stream: &StreamName) -> Option<&Result<R, Unreadable>> {
+        self.by_api.as_ref()?.first_match(stream)
     }
 
     /// All rules that can be read, in the order in which they apply.
     pub fn readable(&self) -> impl Iterator<Item = (&R::Streams, &R)> {
         let rules = self.applied.iter().flat_map(|entry| &entry.rules);
+        let rules = rules.chain(self.by_api.iter().flat_map(|by_api| &by_api.rules));
         rules.filter_map(|(streams, rule)| streams.as_ref().zip(rule.as_ref().ok()))
     }
 
     /// Whether the other nodes see a rule of this node for the stream.
     pub fn is_own_stored(&self, stream: &StreamName) -> bool {
         self.own_stored.as_ref().is_some_and(|entry| entry.first_match(stream).is_some())
+            || self.by_api(stream).is_some()
     }
 
     /// The stream's rules that cannot be read.
@@ -162,8 +206,8 @@ impl<R: Rule> Entries<R> {
     }
 }
 
-/// Entries, with the version of the cluster's configuration and the node's own that they are from.
-type Cached<R> = (u64, Arc<Tree>, Arc<Entries<R>>);
+/// Entries, with the versions of the cluster's configuration and nodes, and the node's own that they are from.
+type Cached<R> = ((u64, (u64, usize)), Arc<Tree>, Arc<Entries<R>>);
 
 /// A capability's view of its kind of rule.
 pub struct Rules<R: Rule> {
@@ -180,15 +224,21 @@ impl<R: Rule> Rules<R> {
 
     pub fn entries(&self) -> Arc<Entries<R>> {
         let (view, config) = (self.cluster.view().borrow().clone(), self.config());
-        let (version, mut cached) = (view.config().version, self.cached.lock());
+        let (version, mut cached) =
+            ((view.config().version, view.next_node_and_count()), self.cached.lock());
         if let Some((known_version, known_config, entries)) = &*cached
             && *known_version == version
             && Arc::ptr_eq(known_config, &config)
         {
             return Arc::clone(entries);
         }
-        let entries =
+        let mut entries =
             Entries::new((self.cluster.node(), self.cluster.role()), &config, stored(&view));
+        let known = cached.as_ref().and_then(|(.., known)| known.by_api.clone());
+        let known = known.filter(|by_api| Arc::ptr_eq(&by_api.config, &config));
+        entries.by_api = known.or_else(|| Some(Arc::new(ByApi::new(Arc::clone(&config)))));
+        let origins = view.nodes().filter(|node| node.info.role == Role::Origin);
+        entries.origins = origins.map(|node| node.info.id).collect();
         Arc::clone(&cached.insert((version, config, Arc::new(entries))).2)
     }
 }
@@ -206,7 +256,7 @@ impl Kind {
             member: R::MEMBER,
             // `null` is unreadable, so even a failure here cannot end protection.
             json: |config| {
-                serde_json::to_string(&R::all_of(config)).unwrap_or_else(|_| "null".into())
+                serde_json::to_string(&in_file::<R>(config)).unwrap_or_else(|_| "null".into())
             },
             gives_way: gives_way::<R>,
         }
@@ -217,7 +267,7 @@ impl Kind {
 /// configuration `own`.
 pub fn gives_way<R: Rule>(node: NodeId, json: &[u8], own: &Tree) -> bool {
     let rules = Entry::<R>::read(node, json).rules;
-    let is_needed = R::PROTECTS && !rules.is_empty() && R::all_of(own).is_empty();
+    let is_needed = R::PROTECTS && !rules.is_empty() && in_file::<R>(own).is_empty();
     rules.iter().all(|(_, rule)| rule.is_ok()) && !is_needed
 }
 

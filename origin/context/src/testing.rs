@@ -43,7 +43,8 @@ pub struct TestNode {
     pub context: Arc<Context>,
     pub rules: StreamRules,
     schemas: Vec<Schema>,
-    current: watch::Sender<Arc<Tree>>,
+    /// Replaces the configuration.
+    pub current: watch::Sender<Arc<Tree>>,
     router: Router,
     tasks: JoinSet<()>,
     folder: PathBuf,

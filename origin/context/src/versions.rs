@@ -46,6 +46,11 @@ pub fn others(cluster: &Cluster) -> Vec<NodeInfo> {
     running.map(|node| node.info.clone()).collect()
 }
 
+/// The origins among those.
+pub fn other_origins(cluster: &Cluster) -> Vec<NodeInfo> {
+    others(cluster).into_iter().filter(|node| node.role == Role::Origin).collect()
+}
+
 #[async_trait]
 impl Capability for NodeVersions {
     async fn run(self: Arc<Self>) {

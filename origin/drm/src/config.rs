@@ -1,8 +1,8 @@
 //! `[[drm]]`.
 
 use headwater_config::{
-    Findings, Header, HttpUrl, Input, Item, List, Schema, Tree, Value, nth, quoted,
-    require_streams, section,
+    Findings, HIDDEN, Header, HttpUrl, Input, Item, List, Schema, Selection, Traits, Tree, Value,
+    nth, quoted, require_streams, section,
 };
 use http::header::AUTHORIZATION;
 use http::request::Builder;
@@ -42,7 +42,9 @@ section! {
 }
 
 impl List for Drm {
-    fn validate(&self, _: &[Self], _: &mut Vec<String>) -> Result<(), String> {
+    const TRAITS: Traits = Traits { protects: true, is_checked_at_reload: true, ..Traits::ORDERED };
+
+    fn validate(&self, _: &mut Vec<String>) -> Result<(), String> {
         require_streams(&self.streams)?;
         let has_vendor = self.systems.iter().any(|system| *system != KeySystem::ClearKey);
         let is_region = |region: &String| {
@@ -68,6 +70,20 @@ impl List for Drm {
             _ => return Ok(()),
         }
         .into())
+    }
+
+    fn streams(&self) -> Selection<'_> {
+        Selection::matching(&self.streams)
+    }
+
+    fn for_relays(&self) -> Option<Self> {
+        // The same terms without the keys' source: a relay gets each key from an origin.
+        let keys = match self.keys {
+            KeySupply::Static { id, .. } => KeySupply::Static { id, key: [0; 16] },
+            KeySupply::Cluster | KeySupply::Cpix(_) => KeySupply::Cluster,
+        };
+        let systems = crate::Terms::of(self).systems;
+        Some(Self { keys, systems, headers: Vec::new(), aws_region: None, ..self.clone() })
     }
 }
 
@@ -142,6 +158,15 @@ impl Value for KeySupply {
                 Some(Self::Static { id: parse_key(id)?, key: parse_key(key)? })
             }
             _ => (input.text()? == "clearkey").then_some(Self::Cluster),
+        }
+    }
+    fn masked(&self) -> String {
+        match self {
+            Self::Cluster => self.render(),
+            Self::Cpix(url) => quoted(&format!("cpix:{url:?}/{HIDDEN}")),
+            Self::Static { id, .. } => {
+                quoted(&format!("static:{:032x}:{HIDDEN}", u128::from_be_bytes(*id)))
+            }
         }
     }
     fn render(&self) -> String {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use headwater_access::StreamGlob;
 use headwater_cluster::id::NodeId;
-use headwater_config::{Tree, matches_any};
+use headwater_config::Tree;
 use headwater_context::shared_map::Unreadable;
 use headwater_context::stream_rules::{Entries, Rule, Rules};
 use headwater_media::fmp4::cenc::Scheme;
@@ -56,6 +56,7 @@ impl Terms {
 }
 
 impl Rule for Terms {
+    type Section = Drm;
     type Streams = Vec<StreamGlob>;
     const MEMBER: &'static str = "drm";
     const SECTION: &'static str = "a [[drm]]";
@@ -77,7 +78,7 @@ pub(crate) enum Protection {
 
 /// The first of a node's own `[[drm]]` that matches.
 pub(crate) fn section_for<'a>(config: &'a Tree, stream: &StreamName) -> Option<&'a Drm> {
-    config.list::<Drm>().iter().find(|drm| matches_any(&drm.streams, stream))
+    config.first_for(stream)
 }
 
 pub(crate) struct DrmRules(pub(crate) Rules<Terms>);
@@ -106,6 +107,9 @@ impl DrmRules {
 
     /// This node's own `[[drm]]` for a stream.
     pub(crate) fn own_drm(&self, stream: &StreamName) -> Option<Drm> {
+        // A stored one yields to another origin's file, and has no keys on a relay.
+        let entries = self.0.entries();
+        entries.of(stream).find(|(node, _)| *node == entries.this)?;
         section_for(&self.0.config(), stream).cloned()
     }
 }

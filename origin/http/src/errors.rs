@@ -119,3 +119,11 @@ pub fn not_found(detail: impl Into<String>) -> Problem {
 pub fn wrong_method(detail: impl Into<String>) -> Problem {
     Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method-not-allowed", "Wrong method", detail)
 }
+
+impl From<tokio::task::JoinError> for Problem {
+    fn from(error: tokio::task::JoinError) -> Self {
+        tracing::error!(%error, "a request's task has failed");
+        let detail = "the node is stopping, or has an internal error that its log describes";
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", "Unavailable", detail)
+    }
+}

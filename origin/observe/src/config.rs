@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use headwater_access::{Secret, StreamGlob};
 use headwater_config::{
-    Findings, Header, HttpUrl, Item, List, PageOrigin, Schema, Tree, nth, secs, section,
+    Findings, Header, HttpUrl, Item, List, PageOrigin, Schema, Selection, Traits, Tree, nth, secs,
+    section,
 };
 use headwater_hls::service::SteeringOffer;
 use http::Uri;
@@ -63,21 +64,42 @@ section! {
 }
 
 impl List for Pathway {
-    fn validate(&self, earlier: &[Self], _: &mut Vec<String>) -> Result<(), String> {
+    const TRAITS: Traits = Traits::FEW;
+
+    fn validate(&self, _: &mut Vec<String>) -> Result<(), String> {
         let name = self.name.as_ref().ok_or("`name` is missing")?;
         if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)) {
             return Err("a name has only letters, digits, `-` and `_`".into());
         }
-        if name == SteeringOffer::OWN || earlier.iter().any(|other| other.name == self.name) {
+        if name == SteeringOffer::OWN {
             return Err(format!("the name {name:?} is taken"));
         }
         self.url.as_ref().map(drop).ok_or_else(|| "`url` is missing".into())
     }
+
+    fn conflict(&self, other: &Self) -> Option<String> {
+        let name = self.name.as_ref().filter(|_| self.name == other.name)?;
+        Some(format!("the name {name:?} is taken"))
+    }
+
+    fn for_relays(&self) -> Option<Self> {
+        Some(self.clone())
+    }
 }
 
 impl List for Webhook {
-    fn validate(&self, _: &[Self], _: &mut Vec<String>) -> Result<(), String> {
+    const TRAITS: Traits = Traits::FEW;
+
+    fn validate(&self, _: &mut Vec<String>) -> Result<(), String> {
         self.url.as_ref().map(drop).ok_or_else(|| "`url` is missing".into())
+    }
+
+    fn streams(&self) -> Selection<'_> {
+        Selection::matching(&self.streams)
+    }
+
+    fn for_relays(&self) -> Option<Self> {
+        Some(Self { url: None, secret: None, ..self.clone() })
     }
 }
 
@@ -175,10 +197,10 @@ fn telemetry(telemetry: &Telemetry, findings: &mut Findings) {
 
 fn steering(steering: &Steering, pathways: &[Pathway], findings: &mut Findings) {
     let url = steering.url.as_ref().map(HttpUrl::as_str);
-    findings.error_if(
+    findings.warn_if(
         url.is_some() && pathways.is_empty(),
         "steering.url",
-        "needs [[steering.pathways]]",
+        "needs [[steering.pathways]], here or among the stored settings",
     );
     findings.error_if(
         url.is_none() && !pathways.is_empty(),

@@ -5,6 +5,7 @@
 #![doc(hidden)]
 
 mod config;
+mod history;
 mod metric_help;
 mod monitor;
 mod probes;
@@ -22,6 +23,7 @@ use headwater_config::Tree;
 use headwater_context::meeting::{Events, StartObserver, StartTrace};
 use headwater_context::{Capability, Context};
 use headwater_hls::service::RequestObserver;
+use headwater_http::api::Api;
 use headwater_media::StreamName;
 use http::HeaderMap;
 use http::request::Parts;
@@ -95,6 +97,10 @@ impl Capability for Observer {
         reports::router().with_state(self)
     }
 
+    fn api(self: Arc<Self>, api: &mut Api) {
+        history::add(&mut api.with(self));
+    }
+
     async fn run(self: Arc<Self>) {
         // On tasks of their own, so that a slow one delays no other.
         let mut tasks = tokio::task::JoinSet::new();
@@ -105,19 +111,23 @@ impl Capability for Observer {
     }
 
     fn call_prefixes(&self) -> &'static [u8] {
-        &[quality::CALL_PREFIX, telemetry::CALL_PREFIX]
+        &[quality::CALL_PREFIX, telemetry::CALL_PREFIX, history::CALL_PREFIX, webhooks::CALL_PREFIX]
     }
 
     async fn answer(&self, prefix: u8, call: &[u8]) -> Vec<u8> {
-        if prefix == quality::CALL_PREFIX {
-            return self.monitor.quality.answer();
+        match prefix {
+            quality::CALL_PREFIX => self.monitor.quality.answer(),
+            history::CALL_PREFIX => history::answer(self, call),
+            webhooks::CALL_PREFIX => self.webhooks.answer_relay(call),
+            _ => {
+                self.telemetry.answer(call).await;
+                Vec::new()
+            }
         }
-        self.telemetry.answer(call).await;
-        Vec::new()
     }
 
     fn reloaded(&self, _: &Tree, new: &Tree) {
-        self.webhooks.configure(new.list());
+        self.webhooks.configure(new);
     }
 
     async fn finish(&self) {

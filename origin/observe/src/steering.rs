@@ -49,7 +49,7 @@ pub fn steering_offer(config: &Tree) -> Option<SteeringOffer> {
     let named =
         |pathway: &Pathway| Some((pathway.name.clone()?, pathway.url.as_ref()?.to_string()));
     Some(SteeringOffer::new(
-        steering.url.as_ref()?.as_str(),
+        steering.url.as_ref().filter(|_| !pathways.is_empty())?.as_str(),
         pathways.into_iter().filter_map(named).collect(),
     ))
 }

@@ -1,11 +1,11 @@
 //! `[[record]]`, `[recording]`, and the limits on playing recordings.
 
 use headwater_config::{
-    ByteSize, Findings, Input, List, Schema, Tree, Value, nth, quoted_list, require_streams,
-    section,
+    ByteSize, Findings, HIDDEN, Input, List, Schema, Selection, Traits, Tree, Value, nth,
+    quoted_list, require_streams, section,
 };
 use std::fmt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use headwater_access::StreamGlob;
@@ -19,8 +19,8 @@ section! {
         /// "s3://BUCKET/PREFIX", "gs://…", "az://…", or a folder.
         to: Option<String> = None;
         /// Settings of the storage, such as "endpoint=URL", "region=…", "access_key_id=…" and
-        /// "secret_access_key=…"; or a table, whose values can be { env = "NAME" } or
-        /// { file = "PATH" }. The provider's usual environment variables apply too.
+        /// "secret_access_key=…". In a file it can be a table, whose values can be { env = "NAME" }
+        /// or { file = "PATH" }. The provider's usual environment variables apply too.
         options: StorageOptions = StorageOptions::default();
         /// What is older than this, such as "30d" or "6 months", is deleted. "0s": nothing is.
         keep: Duration = Duration::ZERO;
@@ -37,6 +37,8 @@ section! {
         /// Space that recording leaves free on the data folder's disk, for the cluster's log and the
         /// rooms. On a small disk, a quarter of it.
         reserve: ByteSize = ByteSize::mib(1_024);
+        /// Folders below which stored settings may record, besides those in this file's [[record]].
+        folders: Vec<PathBuf> = Vec::new();
     }
 }
 
@@ -53,17 +55,36 @@ section! {
 }
 
 impl List for Record {
-    fn validate(&self, earlier: &[Self], _: &mut Vec<String>) -> Result<(), String> {
+    const TRAITS: Traits = Traits::ORDERED;
+
+    fn validate(&self, _: &mut Vec<String>) -> Result<(), String> {
         require_streams(&self.streams)?;
-        if earlier.iter().any(|other| other.to == self.to && other.options != self.options) {
-            return Err("sections with the same `to` need the same `options`".into());
-        }
         crate::storage::validate_location(
             self.to.as_ref().ok_or("`to` is missing")?,
             &self.options.0,
         )
     }
+
+    fn conflict(&self, other: &Self) -> Option<String> {
+        let differs = other.to == self.to && other.options != self.options;
+        differs.then(|| "sections with the same `to` need the same `options`".into())
+    }
+
+    fn streams(&self) -> Selection<'_> {
+        Selection::matching(&self.streams)
+    }
+
+    fn for_relays(&self) -> Option<Self> {
+        Some(self.clone())
+    }
+
+    fn check_reach(&self, file: &Tree) -> Result<(), String> {
+        crate::reach::check(self, file)
+    }
 }
+
+/// The API shows their values.
+const PUBLIC_OPTIONS: [&str; 3] = ["endpoint", "region", "account_name"];
 
 /// Names and values, which may be credentials.
 #[derive(Clone, PartialEq, Eq, Default)]
@@ -87,13 +108,19 @@ impl Value for StorageOptions {
         };
         input.items()?.into_iter().map(pair).collect::<Option<_>>().map(Self)
     }
+    fn masked(&self) -> String {
+        quoted_list(self.0.iter().map(|(name, value)| {
+            let is_public = PUBLIC_OPTIONS.contains(&name.as_str()) && !value.contains(['@', '?']);
+            format!("{name}={}", if is_public { value } else { HIDDEN })
+        }))
+    }
     fn render(&self) -> String {
         quoted_list(self.0.iter().map(|(name, value)| format!("{name}={value}")))
     }
 }
 
 /// This capability's part of the configuration.
-pub const SCHEMA: Schema = Schema { add, check, reloaded: &[] };
+pub const SCHEMA: Schema = Schema { add, check, reloaded: &["recording.folders"] };
 
 fn add(config: &mut Tree) {
     config.add_section(Recording::default());

@@ -15,6 +15,7 @@ mod index;
 mod metric_help;
 mod playlist;
 mod queue;
+mod reach;
 mod recorder;
 mod recordings;
 mod sample_file;
@@ -38,6 +39,8 @@ pub use download::{DownloadError, mp4, shorten};
 pub use index::{RecordingId, TrackKind};
 #[doc(hidden)]
 pub use metric_help::METRICS;
+#[doc(hidden)]
+pub use reach::roots;
 pub use recorder::{Span, record};
 pub use spool::{Destination, Spool, SpoolWriter, UploadStatus};
 pub use storage::{StorageError, validate_location};

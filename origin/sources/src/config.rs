@@ -1,7 +1,7 @@
 //! `[[pull]]`, `[[push]]`, and the keys of `[ingest]` for backups.
 
 use headwater_config::{
-    Findings, List, NodeRole, Schema, Tree, When, nth, require_streams, secs, section,
+    Findings, List, NodeRole, Schema, Selection, Tree, When, nth, require_streams, secs, section,
 };
 use std::time::Duration;
 
@@ -69,11 +69,8 @@ section! {
 }
 
 impl List for Pull {
-    fn validate(&self, earlier: &[Self], _: &mut Vec<String>) -> Result<(), String> {
-        let stream = self.stream.as_ref().ok_or("`stream` is missing")?;
-        if earlier.iter().any(|other| other.stream == self.stream) {
-            return Err(format!("{stream} has a source already"));
-        }
+    fn validate(&self, _: &mut Vec<String>) -> Result<(), String> {
+        self.stream.as_ref().ok_or("`stream` is missing")?;
         let from = self.from.as_ref().ok_or("`from` is missing")?;
         check_fingerprint(self.fingerprint.as_deref())?;
         match from.protocol() {
@@ -83,10 +80,23 @@ impl List for Pull {
             _ => Ok(()),
         }
     }
+
+    fn conflict(&self, other: &Self) -> Option<String> {
+        let stream = self.stream.as_ref().filter(|_| self.stream == other.stream)?;
+        Some(format!("{stream} has a source already"))
+    }
+
+    fn streams(&self) -> Selection<'_> {
+        Selection::named(self.stream.as_slice())
+    }
+
+    fn for_relays(&self) -> Option<Self> {
+        Some(Self { stream: self.stream.clone(), when: self.when, ..Self::default() })
+    }
 }
 
 impl List for Push {
-    fn validate(&self, _: &[Self], _: &mut Vec<String>) -> Result<(), String> {
+    fn validate(&self, _: &mut Vec<String>) -> Result<(), String> {
         require_streams(&self.streams)?;
         check_fingerprint(self.fingerprint.as_deref())?;
         match self.to.as_ref().ok_or("`to` is missing")?.protocol() {
@@ -95,6 +105,10 @@ impl List for Push {
             }
             _ => Ok(()),
         }
+    }
+
+    fn streams(&self) -> Selection<'_> {
+        Selection::matching(&self.streams)
     }
 }
 

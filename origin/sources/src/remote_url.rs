@@ -8,7 +8,7 @@ use headwater_access::request::percent_decoded;
 use headwater_media::StreamName;
 use url::Url;
 
-use headwater_config::{Input, Value, quoted};
+use headwater_config::{HIDDEN, Input, Value, quoted};
 
 /// Shorter parts of a path or a query are no secrets, and would match ordinary words.
 const SECRET_CHARS_MIN: usize = 6;
@@ -159,6 +159,9 @@ impl Value for RemoteUrl {
     }
     fn read(input: Input<'_>) -> Option<Self> {
         Self::parse(input.text()?)
+    }
+    fn masked(&self) -> String {
+        quoted(&format!("{self}/{HIDDEN}"))
     }
     fn render(&self) -> String {
         quoted(&self.text)

@@ -23,6 +23,8 @@ pub(crate) fn add(sports: Arc<Sports>, api: &mut Api) {
     const EVENTS: &str = "/api/v1/streams/{stream}/-/events";
     const CAPTIONS: &str = "/api/v1/streams/{stream}/-/captions";
     let for_publishers = |operation: &mut Operation| {
+        // Events and captions are media.
+        operation.audited(false);
         operation.checks_access_itself().any_origin().preflight().fails(&[404, 409, 413, 429, 503]);
     };
     let mut api = api.with(sports);

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use headwater_access::StreamGlob;
-use headwater_config::{BitRate, Findings, List, Schema, Tree, require_streams, section};
+use headwater_config::{
+    BitRate, Findings, List, Schema, Selection, Traits, Tree, require_streams, section,
+};
 use headwater_live::events::EventLimits;
 use headwater_media::captions::Channel;
 use headwater_media::{Language, StreamName};
@@ -50,7 +52,9 @@ section! {
 }
 
 impl List for Captions {
-    fn validate(&self, _: &[Self], _: &mut Vec<String>) -> Result<(), String> {
+    const TRAITS: Traits = Traits::ORDERED;
+
+    fn validate(&self, _: &mut Vec<String>) -> Result<(), String> {
         require_streams(&self.streams)?;
         if self.languages.is_empty() && self.channels.is_empty() {
             return Err("needs languages such as [\"en\"], or channels such as [\"CC1=en\"]".into());
@@ -59,6 +63,14 @@ impl List for Captions {
             return Err(format!("may have {LANGUAGES_MAX} languages"));
         }
         Ok(())
+    }
+
+    fn streams(&self) -> Selection<'_> {
+        Selection::matching(&self.streams)
+    }
+
+    fn for_relays(&self) -> Option<Self> {
+        Some(self.clone())
     }
 }
 
@@ -78,20 +90,20 @@ section! {
     }
 }
 
+fn named_twice(stream: &StreamName) -> String {
+    format!("names {stream} a second time: a stream is an angle of one scene")
+}
+
 impl List for Angles {
-    fn validate(&self, earlier: &[Self], _: &mut Vec<String>) -> Result<(), String> {
+    fn validate(&self, _: &mut Vec<String>) -> Result<(), String> {
         if !(2..=ANGLES_MAX).contains(&self.streams.len()) {
             return Err(format!(
                 "needs 2 to {ANGLES_MAX} streams, such as [\"match/main\", \"match/goal\"]"
             ));
         }
         for (at, stream) in self.streams.iter().enumerate() {
-            if self.streams[..at].contains(stream)
-                || earlier.iter().any(|other| other.streams.contains(stream))
-            {
-                return Err(format!(
-                    "names {stream} a second time: a stream is an angle of one scene"
-                ));
+            if self.streams[..at].contains(stream) {
+                return Err(named_twice(stream));
             }
         }
         if ![0, self.streams.len()].contains(&self.offsets.len()) {
@@ -104,6 +116,18 @@ impl List for Angles {
             return Err("may have offsets and a latency of 10s at most".into());
         }
         Ok(())
+    }
+
+    fn conflict(&self, other: &Self) -> Option<String> {
+        self.streams.iter().find(|stream| other.streams.contains(stream)).map(named_twice)
+    }
+
+    fn streams(&self) -> Selection<'_> {
+        Selection::named(&self.streams)
+    }
+
+    fn for_relays(&self) -> Option<Self> {
+        Some(self.clone())
     }
 }
 

@@ -20,6 +20,7 @@ const HTTP_LATENCY: Duration = Duration::from_millis(800);
 pub(crate) struct CaptionRule(pub(crate) CaptionTracks);
 
 impl Rule for CaptionRule {
+    type Section = Captions;
     type Streams = Vec<StreamGlob>;
     const MEMBER: &'static str = "captions";
     const SECTION: &'static str = "a [[captions]]";
@@ -59,6 +60,7 @@ impl AngleRule {
 }
 
 impl Rule for AngleRule {
+    type Section = Angles;
     type Streams = Vec<StreamName>;
     const MEMBER: &'static str = "angles";
     const SECTION: &'static str = "an [[angles]]";

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use headwater_access::{Access, Settings};
+use headwater_access::{Access, Settings, StoredAccess};
 use headwater_cluster::cluster::{Cluster, SharedError};
 use headwater_cluster::command::Role;
 use headwater_cluster::id::NodeId;
@@ -25,6 +25,9 @@ const FOR_RELAYS: &str = "access/relays/";
 
 /// Pause before storing again when there is no quorum.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+
+/// With more stored keys, users and rules, the log does not describe them.
+const DESCRIBED_MAX: usize = 20;
 
 /// A shorter secret would let anybody sign passes.
 const PASS_SECRET_BYTES_MIN: usize = 16;
@@ -64,41 +67,59 @@ impl RelayEntry {
     }
 }
 
+/// What the settings in force are made of.
+#[derive(Default)]
+struct Inputs {
+    own: Settings,
+    /// The other origins' entries.
+    others: Vec<(String, Bytes)>,
+    stored: StoredAccess,
+}
+
 /// Keeps a node's [`Access`] in step with its configuration and its cluster.
 pub(crate) struct SharedAccess {
     access: Access,
     cluster: Cluster,
-    own: watch::Sender<Settings>,
-    /// The other origins' entries that are in force.
-    applied: Mutex<Vec<(String, Bytes)>>,
+    inputs: Mutex<Inputs>,
+    /// What this origin stores for the other nodes.
+    to_share: watch::Sender<Settings>,
     /// The lists of revocations that were logged as unreadable.
     unreadable_lists: Mutex<BTreeSet<u64>>,
 }
 
 impl SharedAccess {
     /// Configures `access` with `own` and with what this node knows of its cluster.
-    pub(crate) fn new(access: Access, cluster: Cluster, own: Settings) -> Arc<Self> {
+    pub(crate) fn new(
+        access: Access,
+        cluster: Cluster,
+        own: Settings,
+        stored: StoredAccess,
+    ) -> Arc<Self> {
         if let Some(secret) = cluster.origin_secret("pass") {
             access.set_pass_secret(&secret);
         }
-        let (applied, unreadable_lists) = Default::default();
-        let shared =
-            Self { access, cluster, own: watch::Sender::default(), applied, unreadable_lists };
+        let (inputs, to_share, unreadable_lists) = Default::default();
+        let shared = Self { access, cluster, inputs, to_share, unreadable_lists };
         shared.apply_revocations();
-        shared.configure(own);
+        shared.configure(Some(own), stored);
         Arc::new(shared)
     }
 
-    /// Replaces the node's own settings.
-    pub(crate) fn configure(&self, mut own: Settings) {
-        if self.is_relay() && own.remove_signing_secrets() {
-            tracing::warn!(
-                "a relay does not use the HS256 secrets in its [[auth.keys]], and asks an origin \
-                 instead: remove them from this machine"
-            );
+    /// Replaces the stored settings, and the node's own if they are given.
+    pub(crate) fn configure(&self, own: Option<Settings>, stored: StoredAccess) {
+        let mut inputs = self.inputs.lock();
+        let has_changed = own.is_some() || inputs.stored != stored;
+        inputs.stored = stored;
+        if let Some(mut own) = own {
+            if self.is_relay() && own.remove_signing_secrets() {
+                tracing::warn!(
+                    "a relay does not use the HS256 secrets in its [[auth.keys]], and asks an origin \
+                     instead: remove them from this machine"
+                );
+            }
+            inputs.own = own;
         }
-        self.own.send_replace(own);
-        self.apply(true);
+        self.apply(&mut inputs, has_changed);
     }
 
     /// Stores this node's settings, and follows those of the others. Ends with the cluster.
@@ -120,7 +141,7 @@ impl SharedAccess {
             let version = Some(view.config().version);
             if std::mem::replace(&mut config, version) != version {
                 self.apply_revocations();
-                self.apply(false);
+                self.apply(&mut self.inputs.lock(), false);
             }
             if views.changed().await.is_err() {
                 return;
@@ -136,19 +157,31 @@ impl SharedAccess {
         Revocations::of(&view).apply(&self.access, &mut reported);
     }
 
-    fn apply(&self, own_changed: bool) {
-        let mut applied = self.applied.lock();
+    fn apply(&self, inputs: &mut Inputs, has_changed: bool) {
         let (view, this) = (self.cluster.view().borrow().clone(), self.cluster.node());
         let all = view.shared_below(if self.is_relay() { FOR_RELAYS } else { FOR_ORIGINS });
         let others = all.filter(|(origin, _)| node_id(origin) != Some(this));
         let entries: Vec<_> =
             others.map(|(origin, entry)| (origin.to_owned(), entry.clone())).collect();
-        if !own_changed && entries == *applied {
+        if !has_changed && entries == inputs.others {
             return;
         }
-        let mut settings = self.own.borrow().clone();
-        for (origin, entry) in &entries {
-            match self.read(entry) {
+        let mut settings = inputs.own.clone();
+        let others: Vec<_> =
+            entries.iter().map(|(origin, entry)| (origin, self.read(entry))).collect();
+        // Where only stored settings protect, the origins' `open`, `strict` and `issuer` count as if
+        // those settings were in their files.
+        let has_no_file = others
+            .iter()
+            .all(|(_, other)| other.as_ref().is_ok_and(|other| other.relies_on_stored));
+        let relies_on_stored = has_no_file
+            && inputs.stored.protects()
+            && (self.is_relay() || !settings.is_protected());
+        settings.relies_on_stored = relies_on_stored && !self.is_relay();
+        self.to_share.send_replace(settings.clone());
+        for (origin, other) in others {
+            match other {
+                Ok(other) if other.relies_on_stored && !relies_on_stored => {}
                 Ok(other) => settings.inherit(other),
                 Err(cause) => {
                     tracing::error!(
@@ -161,11 +194,14 @@ impl SharedAccess {
                 }
             }
         }
-        if settings.is_protected() || self.access.is_protected() {
+        inputs.stored.add_to(&mut settings);
+        if inputs.stored.count() > DESCRIBED_MAX && !inputs.stored.is_incomplete {
+            tracing::debug!(stored = inputs.stored.count(), "access has changed");
+        } else if settings.is_protected() || self.access.is_protected() {
             tracing::info!("access: {}", settings.describe().join(" "));
         }
         self.access.configure(settings);
-        *applied = entries;
+        inputs.others = entries;
     }
 
     fn read(&self, entry: &[u8]) -> Result<Settings, Unreadable> {
@@ -180,7 +216,7 @@ impl SharedAccess {
     }
 
     async fn keep_stored(&self) {
-        let (mut own, mut views) = (self.own.subscribe(), self.cluster.view());
+        let (mut own, mut views) = (self.to_share.subscribe(), self.cluster.view());
         loop {
             let settings = own.borrow_and_update().clone();
             let is_stored = match self.store(&settings).await {

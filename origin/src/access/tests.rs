@@ -42,7 +42,7 @@ impl Origin {
     /// Why a remote viewer is refused by a node with these settings of its own.
     async fn refusal(&self, own: Settings, query: &str) -> Option<Reason> {
         let access = Access::new(false);
-        SharedAccess::new(access.clone(), self.cluster.clone(), own);
+        SharedAccess::new(access.clone(), self.cluster.clone(), own, Default::default());
         let stream = StreamName::parse("cam").unwrap();
         let request =
             AccessRequest::new(Action::Play, Some(&stream), Protocol::Hls, [192, 0, 2, 1].into());
@@ -99,7 +99,8 @@ async fn an_origin_stores_its_own_settings_again_or_removes_them() {
         origin.put(&name, Bytes::from("damaged")).await;
         let expected = own.is_protected().then(|| serde_json::to_vec(&own));
         let expected = expected.transpose().unwrap();
-        let shared = SharedAccess::new(Access::new(false), origin.cluster.clone(), own);
+        let shared =
+            SharedAccess::new(Access::new(false), origin.cluster.clone(), own, Default::default());
         let mut views = origin.cluster.view();
         let stored =
             views.wait_for(|view| view.shared(&name).is_none_or(|entry| entry != "damaged"));

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use http::header::CONTENT_TYPE;
+use http::header::{CONTENT_TYPE, HeaderName};
 use http::{Method, Request, StatusCode};
 use http_body_util::{BodyExt as _, Full};
 use hyper_util::client::legacy::Client;
@@ -69,6 +69,16 @@ pub(super) fn send(
     path: &str,
     body: Option<&Value>,
 ) -> anyhow::Result<Value> {
+    send_with(args, (method, path), None, body)
+}
+
+/// The same with a further header.
+pub(super) fn send_with(
+    args: &FindArgs,
+    (method, path): (Method, &str),
+    header: Option<(HeaderName, &str)>,
+    body: Option<&Value>,
+) -> anyhow::Result<Value> {
     let url = find(args)?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -76,7 +86,7 @@ pub(super) fn send(
         .context("cannot start the runtime")?;
     let answer = runtime
         .block_on(async {
-            let asking = request(method, format!("{url}{path}"), body);
+            let asking = request(method, format!("{url}{path}"), header, body);
             tokio::time::timeout(ANSWER_TIMEOUT, asking).await
         })
         .with_context(|| format!("{url} does not answer"))?;
@@ -106,9 +116,13 @@ pub(super) fn list<'a>(value: &'a Value, key: &str) -> &'a [Value] {
 async fn request(
     method: Method,
     url: String,
+    header: Option<(HeaderName, &str)>,
     body: Option<&Value>,
 ) -> anyhow::Result<(StatusCode, Bytes)> {
     let mut request = Request::builder().method(method).uri(url);
+    if let Some((name, value)) = header {
+        request = request.header(name, value);
+    }
     let text = body.map(Value::to_string);
     if text.is_some() {
         request = request.header(CONTENT_TYPE, "application/json");

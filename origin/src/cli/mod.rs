@@ -7,6 +7,7 @@ mod cluster;
 mod live;
 mod room;
 mod serve;
+mod settings;
 mod table;
 mod token;
 mod tree;
@@ -47,6 +48,9 @@ enum Command {
     Config(ConfigCommand),
     /// Apply a running node's changed configuration file, and name the keys that need a restart
     Reload(FindArgs),
+    /// List and change the settings that the cluster stores for all nodes
+    #[command(subcommand)]
+    Settings(settings::SettingsCommand),
     /// Make keys, and sign, show and revoke tokens
     #[command(subcommand)]
     Token(token::TokenCommand),
@@ -240,6 +244,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
         Command::Check(args) => check(&args.file.or(args.config).context("name a file")?),
         Command::Reload(find) => reload(&find),
         Command::Room(command) => room::run(command),
+        Command::Settings(command) => settings::run(command),
         Command::Token(command) => token::run(command),
         Command::Config(ConfigCommand::Default) => print(&default_file()),
         Command::Cluster(command) => cluster::run(command),

@@ -111,10 +111,8 @@ pub(super) fn video(config: &Tree) -> VideoOptions {
 
 /// The ladder of the first `[[renditions]]` that matches `stream`.
 pub(super) fn ladder(config: &Tree, stream: &StreamName) -> Ladder {
-    let mut sections = config.renditions.iter();
-    let section =
-        sections.find(|section| section.streams.iter().any(|pattern| pattern.matches(stream)));
-    section
+    config
+        .first_for::<headwater_config::Renditions>(stream)
         .map(|section| Ladder {
             rungs: section.ladder.clone(),
             always: section.when == When::Always,

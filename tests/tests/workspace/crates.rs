@@ -28,6 +28,7 @@ const CAPABILITIES: &[&str] = &[
     "origin/ads",
     "origin/sports",
     "origin/observe",
+    "origin/settings",
 ];
 
 /// Crates that may use less than the layers below them.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use headwater_access::{Audience, Key, Secret, Settings, StreamGlob, password};
 use ipnet::IpNet;
 
-use crate::{Country, HttpUrl, List, require_streams, secs, section};
+use crate::{Country, HttpUrl, List, Selection, Traits, require_streams, secs, section};
 
 /// RFC 7518 §3.2 asks for as many bytes as the hash has.
 const SECRET_BYTES_MIN: usize = 32;
@@ -101,7 +101,9 @@ impl AuthKey {
 }
 
 impl List for AuthKey {
-    fn validate(&self, _: &[Self], warnings: &mut Vec<String>) -> Result<(), String> {
+    const TRAITS: Traits = Traits { protects: true, ..Traits::FEW };
+
+    fn validate(&self, warnings: &mut Vec<String>) -> Result<(), String> {
         self.key().ok_or("give either `public` or `secret`")?.validate()?;
         if self.secret.as_ref().is_some_and(|secret| !secret.0.contains(char::is_alphanumeric)) {
             return Err("the secret is a placeholder: `headwater token new-key` makes a key".into());
@@ -114,23 +116,45 @@ impl List for AuthKey {
         }
         Ok(())
     }
+
+    fn for_relays(&self) -> Option<Self> {
+        Some(Self { secret: None, ..self.clone() })
+    }
 }
 
 impl List for AuthUser {
-    fn validate(&self, earlier: &[Self], _: &mut Vec<String>) -> Result<(), String> {
+    const TRAITS: Traits = Traits { protects: true, ..Traits::PLAIN };
+
+    fn validate(&self, _: &mut Vec<String>) -> Result<(), String> {
         let name = self.name.as_ref().ok_or("`name` is missing")?;
         if name.contains(':') {
             return Err("a name cannot contain a colon".into());
         }
-        if earlier.iter().any(|user| user.name == self.name) {
-            return Err(format!("there is already a user {name:?}"));
-        }
         Ok(password::validate(&self.password.as_ref().ok_or("`password` is missing")?.0)?)
+    }
+
+    fn conflict(&self, other: &Self) -> Option<String> {
+        let name = self.name.as_ref().filter(|_| self.name == other.name)?;
+        Some(format!("there is already a user {name:?}"))
+    }
+
+    fn for_relays(&self) -> Option<Self> {
+        Some(Self::default())
     }
 }
 
 impl List for AuthRule {
-    fn validate(&self, _: &[Self], _: &mut Vec<String>) -> Result<(), String> {
+    const TRAITS: Traits = Traits { protects: true, ..Traits::ORDERED };
+
+    fn validate(&self, _: &mut Vec<String>) -> Result<(), String> {
         require_streams(&self.streams)
+    }
+
+    fn streams(&self) -> Selection<'_> {
+        Selection::matching(&self.streams)
+    }
+
+    fn for_relays(&self) -> Option<Self> {
+        Some(self.clone())
     }
 }

@@ -7,8 +7,8 @@ use headwater_access::StreamGlob;
 use headwater_transcode::video::{Rung, VideoOptions};
 
 use crate::{
-    EncoderName, HlsAudio, List, PageOrigin, SecondPublisher, When, ms, require_streams, secs,
-    section,
+    EncoderName, HlsAudio, List, PageOrigin, SecondPublisher, Selection, Traits, When, ms,
+    require_streams, secs, section,
 };
 
 /// The player library keeps 45 s of media.
@@ -120,7 +120,9 @@ section! {
 }
 
 impl List for Renditions {
-    fn validate(&self, _: &[Self], _: &mut Vec<String>) -> Result<(), String> {
+    const TRAITS: Traits = Traits::ORDERED;
+
+    fn validate(&self, _: &mut Vec<String>) -> Result<(), String> {
         require_streams(&self.streams)?;
         if self.ladder.len() > RUNGS_MAX {
             return Err(format!("a ladder has at most {RUNGS_MAX} sizes"));
@@ -132,10 +134,24 @@ impl List for Renditions {
             None => Ok(()),
         }
     }
+
+    fn streams(&self) -> Selection<'_> {
+        Selection::matching(&self.streams)
+    }
 }
 
 impl List for PlayRule {
-    fn validate(&self, _: &[Self], _: &mut Vec<String>) -> Result<(), String> {
+    const TRAITS: Traits = Traits::ORDERED;
+
+    fn validate(&self, _: &mut Vec<String>) -> Result<(), String> {
         require_streams(&self.streams)
+    }
+
+    fn streams(&self) -> Selection<'_> {
+        Selection::matching(&self.streams)
+    }
+
+    fn for_relays(&self) -> Option<Self> {
+        Some(self.clone())
     }
 }

@@ -1,5 +1,8 @@
-//! Tells the node about requests that carry CMCD.
+//! Tells the node about players that start, and about requests that carry CMCD.
 
+use std::net::IpAddr;
+
+use headwater_access::request::HttpRequest;
 use headwater_media::StreamName;
 use http::header::HeaderName;
 use http::{HeaderMap, Uri};
@@ -26,9 +29,20 @@ pub struct MediaRequest<'a> {
 pub trait RequestObserver: Send + Sync {
     /// Takes one request.
     fn observe(&self, request: &MediaRequest<'_>);
+
+    /// A client asks for a stream's first playlist or its manifest, with or without CMCD.
+    fn observe_start(&self, _stream: &StreamName, _client: IpAddr) {}
 }
 
 impl HlsService {
+    pub(super) fn observe_start(&self, target: &Target, http: HttpRequest<'_>) {
+        if let (Resource::Multivariant | Resource::Manifest, Some(observer)) =
+            (&target.resource, &self.observer)
+        {
+            observer.observe_start(&target.stream, http.address(&self.access));
+        }
+    }
+
     pub(super) fn observe(&self, target: &Target, uri: &Uri, headers: &HeaderMap) {
         let query = uri.query();
         let has_cmcd = || {

@@ -269,6 +269,7 @@ impl HlsService {
                 Err(refused) => return refused,
             }
         }
+        self.observe_start(&target, http);
         self.observe(&target, parts.uri, parts.headers);
         let parts = RequestParts { client: client.as_deref(), ..parts };
         let reply = match Query::parse(parts.uri.query().unwrap_or("")) {

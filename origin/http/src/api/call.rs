@@ -3,12 +3,14 @@
 use std::marker::PhantomData;
 use std::net::SocketAddr;
 use std::str::FromStr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
 use bytes::Bytes;
 use headwater_access::{Access, Action, Grant, Protocol};
 use headwater_media::StreamName;
+use http::StatusCode;
 use http::header::CONTENT_TYPE;
 use http::request::Parts;
 use parking_lot::Mutex;
@@ -16,6 +18,7 @@ use percent_encoding::percent_decode_str;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::de::DeserializeOwned;
 
+use super::Act;
 use super::template::Values;
 use crate::{Problem, body, errors, params};
 
@@ -32,6 +35,8 @@ pub struct Call<B = NoBody> {
     values: Values,
     access: Access,
     is_operator: bool,
+    /// The dispatcher reads it after the handler has ended.
+    pub(super) act: Arc<Mutex<Act>>,
 }
 
 /// The body type of a call.
@@ -92,21 +97,35 @@ impl Call {
     pub(super) fn new(
         peer: SocketAddr,
         (parts, body): (Parts, Body),
-        values: Values,
+        (operation, values): (&str, Values),
         access: Access,
         body_timeout: Duration,
     ) -> Self {
         let (body, body_type) = (Mutex::new(body), PhantomData);
-        Self { peer, parts, body, body_type, body_timeout, values, access, is_operator: false }
+        let act = Arc::new(Mutex::new(Act {
+            subject: None,
+            address: params::for_access(peer, &parts).address(&access),
+            operation: operation.to_owned(),
+            method: parts.method.to_string(),
+            path: parts.uri.path().to_owned(),
+        }));
+        Self { peer, parts, body, body_type, body_timeout, values, access, is_operator: false, act }
     }
 
     pub(super) async fn require(&mut self, action: Action) -> Result<(), Problem> {
         self.is_operator = self.allow(action).await?.is_admin();
+        // Access control trusts any page on the node's machine, also one of another server there.
+        let site = self.parts.headers.get("sec-fetch-site");
+        let is_foreign = site.is_some_and(|site| site == "cross-site" || site == "same-site");
+        if is_foreign && !self.parts.method.is_safe() && self.confirmed().await.is_none() {
+            let detail = "a page of another site needs a token to administer the node";
+            return Err(Problem::new(StatusCode::FORBIDDEN, "not-allowed", "Not allowed", detail));
+        }
         Ok(())
     }
 
     pub(super) fn with_body_type<B>(self) -> Call<B> {
-        let Self { peer, parts, body, body_timeout, values, access, is_operator, .. } = self;
+        let Self { peer, parts, body, body_timeout, values, access, is_operator, act, .. } = self;
         Call {
             peer,
             parts,
@@ -116,6 +135,7 @@ impl Call {
             values,
             access,
             is_operator,
+            act,
         }
     }
 }
@@ -128,7 +148,33 @@ impl<B> Call<B> {
 
     /// For a handler that checks access itself.
     pub async fn allow(&self, action: Action) -> Result<Grant, Problem> {
-        allow(&self.access, self.peer, &self.parts, action).await
+        let grant = allow(&self.access, self.peer, &self.parts, action).await?;
+        // The node's own machine needs no credentials, but those that it sends name the caller.
+        match grant.is_anonymous() && action == Action::Admin {
+            true => self.name_caller(self.confirmed().await.as_ref().and_then(Grant::subject)),
+            false => self.name_caller(grant.subject()),
+        }
+        Ok(grant)
+    }
+
+    /// The grant of the request's credentials, if they are known to be an operator's.
+    async fn confirmed(&self) -> Option<Grant> {
+        let http = params::for_access(self.peer, &self.parts);
+        let question = http.question(&self.access, Action::Admin, None, Protocol::Api);
+        if question.credentials.is_empty() {
+            return None;
+        }
+        self.access.confirm(&question).await.ok().flatten()
+    }
+
+    /// Sets the subject for the audit log, where [`Self::allow`] does not decide.
+    pub fn name_caller(&self, subject: Option<&str>) {
+        self.act.lock().subject = subject.map(str::to_owned);
+    }
+
+    /// For a handler that writes to the audit log itself.
+    pub fn act(&self) -> Act {
+        self.act.lock().clone()
     }
 
     /// The path's `{stream}`.

@@ -15,7 +15,7 @@ use http::request::Parts;
 use http::{Method, StatusCode};
 use percent_encoding::percent_decode_str;
 
-use super::{Api, Call, Operation, document, template};
+use super::{Api, Auditor, Call, Operation, document, template};
 use crate::cors::{ANY_ORIGIN, preflight};
 use crate::{Peer, Problem, errors};
 
@@ -23,6 +23,7 @@ use crate::{Peer, Problem, errors};
 struct Group {
     operations: Vec<Arc<Operation>>,
     access: Access,
+    auditor: Option<Arc<dyn Auditor>>,
     body_timeout: Duration,
 }
 
@@ -43,7 +44,12 @@ impl Api {
         };
         let mut router = Router::new().route(document::PATH, get(describe));
         for (route, operations) in groups {
-            let group = Arc::new(Group { operations, access: access.clone(), body_timeout });
+            let group = Arc::new(Group {
+                operations,
+                access: access.clone(),
+                auditor: self.auditor.clone(),
+                body_timeout,
+            });
             let handler = move |Extension(peer), parts, body| group.respond(peer, parts, body);
             router = router.route(&route, any(handler));
         }
@@ -69,15 +75,40 @@ impl Group {
         let Some(operation) = self.at(path).find(|operation| operation.method == method) else {
             return self.other_method(path, is_options);
         };
-        let mut call =
-            Call::new(peer, (parts, body), values, self.access.clone(), self.body_timeout);
+        let mut call = Call::new(
+            peer,
+            (parts, body),
+            (operation.id, values),
+            self.access.clone(),
+            self.body_timeout,
+        );
         if let Some(right) = operation.right
             && let Err(refusal) = call.require(right).await
         {
             return refusal.into_response();
         }
-        let answer = (operation.handler)(call).await;
+        let answer = self.run(operation, call).await;
         (operation.allows_any_origin.then_some(ANY_ORIGIN), answer).into_response()
+    }
+
+    async fn run(&self, operation: &Operation, call: Call) -> Result<Response, Problem> {
+        let act = Arc::clone(&call.act);
+        let handling = (operation.handler)(call);
+        let Some(auditor) = self.auditor.clone().filter(|_| operation.is_audited) else {
+            return handling.await;
+        };
+        let audited = async move {
+            let response = handling.await?;
+            let act = act.lock().clone();
+            auditor.record(act).await;
+            Ok(response)
+        };
+        // Until access is checked, a caller must not be able to leave tasks behind.
+        if operation.right.is_none() {
+            return audited.await;
+        }
+        // It goes on if the caller hangs up, so that the change is still recorded.
+        tokio::spawn(audited).await?
     }
 
     /// Of `lots/{lot}` and `lots/{lot}/close`, the longer applies where both fit.

@@ -86,6 +86,7 @@ fn failure(status: u16) -> Value {
         404 => "It does not exist",
         408 => "The body came too slowly",
         409 => "The present state does not allow it",
+        412 => "Another writer has changed it",
         413 => "The body is too large",
         415 => "The body is not application/json",
         429 => "The caller has reached a limit",
@@ -149,7 +150,10 @@ fn parameters(operation: &Operation, generator: &mut SchemaGenerator) -> Vec<Val
     for Described { name, description, schema } in &operation.parameters {
         if !in_path.contains(name) {
             let schema = schema(generator);
-            all.push(json!({ "name": name, "in": "query", "description": description, "schema": schema }));
+            let place = if name.starts_with("If-") { "header" } else { "query" };
+            all.push(
+                json!({ "name": name, "in": place, "description": description, "schema": schema }),
+            );
         }
     }
     all

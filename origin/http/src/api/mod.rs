@@ -3,6 +3,7 @@
 //! A handler's types are its description: it takes a [`Call`] with the type of its body, and returns
 //! an [`Output`].
 
+mod audit;
 mod call;
 mod dispatch;
 mod document;
@@ -20,6 +21,7 @@ use headwater_access::Action;
 use http::Method;
 use schemars::{Schema, SchemaGenerator};
 
+pub use self::audit::{Act, Auditor};
 pub use self::call::{Call, Input, NoBody, Parameter, allow};
 pub use self::output::{Accepted, Answer, Created, Json, NoContent, Output};
 use crate::Problem;
@@ -30,6 +32,7 @@ type Handler = Box<dyn Fn(Call) -> BoxFuture<'static, Result<Response, Problem>>
 #[derive(Default)]
 pub struct Api {
     operations: Vec<Operation>,
+    auditor: Option<Arc<dyn Auditor>>,
 }
 
 /// One method of one path.
@@ -41,6 +44,7 @@ pub struct Operation {
     summary: &'static str,
     /// What the caller must be allowed; `None` if the handler decides.
     right: Option<Action>,
+    is_audited: bool,
     allows_any_origin: bool,
     answers_preflight: bool,
     parameters: Vec<document::Described>,
@@ -63,6 +67,10 @@ pub struct Scope<'a, S> {
 }
 
 impl Api {
+    pub fn audit_with(&mut self, auditor: Arc<dyn Auditor>) {
+        self.auditor = Some(auditor);
+    }
+
     pub fn with<S>(&mut self, state: Arc<S>) -> Scope<'_, S> {
         Scope { api: self, state }
     }
@@ -88,6 +96,7 @@ impl<S: Send + Sync + 'static> Scope<'_, S> {
         };
         self.api.operations.push_mut(Operation {
             right: Some(if method.is_safe() { Action::Look } else { Action::Admin }),
+            is_audited: !method.is_safe(),
             method,
             path,
             id,
@@ -114,6 +123,18 @@ impl Operation {
         self
     }
 
+    /// It needs `admin`, although it only reads.
+    pub fn for_operators(&mut self) -> &mut Self {
+        self.right = Some(Action::Admin);
+        self
+    }
+
+    /// Whether its calls go to the [`Auditor`]. By default all but those by `GET` do.
+    pub fn audited(&mut self, is_audited: bool) -> &mut Self {
+        self.is_audited = is_audited;
+        self
+    }
+
     /// Lets pages of any origin read what the handler returns.
     pub fn any_origin(&mut self) -> &mut Self {
         self.allows_any_origin = true;
@@ -126,7 +147,7 @@ impl Operation {
         self
     }
 
-    /// Describes a parameter of the query, or of the path if that has its name.
+    /// Describes a parameter of the query, of the path if that has its name, or an `If-` header.
     pub fn parameter<T: schemars::JsonSchema>(&mut self, parameter: &Parameter<T>) -> &mut Self {
         self.parameters.push(document::Described {
             name: parameter.name,

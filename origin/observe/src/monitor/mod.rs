@@ -19,7 +19,9 @@ use serde_json::json;
 pub use self::load::{Load, warn_of_little_memory};
 use self::lost_relays::LostRelays;
 pub use self::publisher::HealthView;
+pub(crate) use self::publisher::problem_kinds;
 use self::publisher::{Change, PublisherHealth};
+use crate::history::{History, PublisherStep};
 use crate::quality::Quality;
 use crate::webhooks::Webhooks;
 use headwater_context::metrics::write_family;
@@ -34,6 +36,7 @@ pub(crate) struct Monitor {
     webhooks: Arc<Webhooks>,
     pub(crate) quality: Arc<Quality>,
     publishers: Mutex<HashMap<StreamName, (SessionId, PublisherHealth)>>,
+    pub(crate) history: Mutex<History>,
     is_uplink_full: AtomicBool,
 }
 
@@ -51,6 +54,7 @@ impl Monitor {
             webhooks,
             quality,
             publishers,
+            history: Mutex::default(),
             is_uplink_full,
         })
     }
@@ -70,6 +74,7 @@ impl Monitor {
             let config = self.context.config();
             self.quality.sweep();
             self.check_publishers();
+            self.extend_history();
             let limit = f64::from(config.limits.uplink_load) / 100.0;
             self.is_uplink_full.store(
                 limit > 0.0 && load::uplink(&self.context, &self.probes) >= limit,
@@ -82,6 +87,23 @@ impl Monitor {
     /// Whether `[limits] uplink_load` refuses further viewers.
     pub(crate) fn is_uplink_full(&self) -> bool {
         self.is_uplink_full.load(Ordering::Relaxed)
+    }
+
+    fn extend_history(&self) {
+        let (now, mut history) =
+            ((self.context.clock.now().micros() / 1_000) as u64, self.history.lock());
+        if !history.is_due(now) {
+            return;
+        }
+        for (stream, (_, health)) in self.publishers.lock().iter() {
+            let bitrate = health.bitrate().try_into().unwrap_or(u32::MAX);
+            history.add_publisher(
+                stream,
+                now,
+                PublisherStep { bitrate, problems: health.problem_bits() },
+            );
+        }
+        history.add_audiences(now, &self.quality.audiences());
     }
 
     fn check_publishers(&self) {

@@ -52,7 +52,7 @@ pub(super) enum Change {
 #[schemars(rename = "PublisherHealth")]
 pub struct HealthView {
     /// In bits per second.
-    bitrate: u64,
+    pub bitrate: u64,
     keyframe_interval_ms: Option<i64>,
     b_frames: bool,
     /// How much faster than real time the stream arrives.
@@ -61,6 +61,18 @@ pub struct HealthView {
     /// How much later than the video the audio arrives.
     audio_delay_ms: Option<i64>,
     problems: Vec<Problem>,
+}
+
+impl HealthView {
+    pub fn messages(&self) -> impl Iterator<Item = String> {
+        self.problems.iter().map(|problem| problem.message.clone())
+    }
+}
+
+/// Reverses [`PublisherHealth::problem_bits`].
+pub(crate) fn problem_kinds(bits: u8) -> Vec<&'static str> {
+    let all = KINDS.into_iter().chain([ENCODER]).enumerate();
+    all.filter(|(bit, _)| bits & (1 << bit) != 0).map(|(_, kind)| kind).collect()
 }
 
 const KINDS: [&str; 6] =
@@ -123,6 +135,10 @@ impl PublisherHealth {
     pub(super) fn states(&self) -> impl Iterator<Item = (&'static str, bool)> {
         let own = KINDS.into_iter().zip(self.problems.iter().map(|(held, _)| held.is_some()));
         own.chain([(ENCODER, !self.warnings.is_empty())])
+    }
+
+    pub(super) fn problem_bits(&self) -> u8 {
+        self.states().enumerate().map(|(bit, (_, holds))| u8::from(holds) << bit).sum()
     }
 
     pub(super) fn describe(&self) -> HealthView {

@@ -49,6 +49,12 @@ pub struct QualityView {
     regions: BTreeMap<String, FiguresView>,
 }
 
+impl QualityView {
+    pub fn viewers(&self) -> u64 {
+        self.all.viewers
+    }
+}
+
 impl ClusterQuality {
     /// A stream's `quality` in the API.
     pub fn of(&self, stream: &StreamName) -> QualityView {

@@ -5,12 +5,12 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Mean {
-    pub(super) sum: f64,
-    pub(super) count: f64,
+    pub(crate) sum: f64,
+    pub(crate) count: f64,
 }
 
 impl Mean {
-    pub(super) fn record(&mut self, value: Option<f64>) {
+    pub(crate) fn record(&mut self, value: Option<f64>) {
         if let Some(value) = value {
             self.add(Self { sum: value, count: 1.0 }, 1.0);
         }
@@ -21,7 +21,7 @@ impl Mean {
         self.count += sign * other.count;
     }
 
-    pub(super) fn value(self) -> Option<f64> {
+    pub(crate) fn value(self) -> Option<f64> {
         (self.count > 0.0).then(|| self.sum / self.count)
     }
 }
@@ -29,18 +29,18 @@ impl Mean {
 /// What has happened. Times are in milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Totals {
-    pub(super) startup: Mean,
-    pub(super) exits: f64,
-    pub(super) rebuffers: f64,
-    pub(super) rebuffering: f64,
+    pub(crate) startup: Mean,
+    pub(crate) exits: f64,
+    pub(crate) rebuffers: f64,
+    pub(crate) rebuffering: f64,
     /// Playing or rebuffering.
-    pub(super) watching: f64,
-    pub(super) dropped_frames: f64,
+    pub(crate) watching: f64,
+    pub(crate) dropped_frames: f64,
 }
 
 impl Totals {
     /// Adds `other`, or with a `sign` of -1 subtracts it.
-    pub(super) fn add(&mut self, other: &Self, sign: f64) {
+    pub(crate) fn add(&mut self, other: &Self, sign: f64) {
         self.startup.add(other.startup, sign);
         self.exits += sign * other.exits;
         self.rebuffers += sign * other.rebuffers;
@@ -53,18 +53,18 @@ impl Totals {
 /// The current viewers, and totals.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Figures {
-    pub(super) viewers: u64,
+    pub(crate) viewers: u64,
     /// Those that send CMCD.
-    pub(super) players: u64,
-    pub(super) latency: Mean,
-    pub(super) kbps: Mean,
-    pub(super) loss: Mean,
-    pub(super) round_trip: Mean,
-    pub(super) totals: Totals,
+    pub(crate) players: u64,
+    pub(crate) latency: Mean,
+    pub(crate) kbps: Mean,
+    pub(crate) loss: Mean,
+    pub(crate) round_trip: Mean,
+    pub(crate) totals: Totals,
 }
 
 impl Figures {
-    pub(super) fn add(&mut self, other: &Self) {
+    pub(crate) fn add(&mut self, other: &Self) {
         self.viewers += other.viewers;
         self.players += other.players;
         self.latency.add(other.latency, 1.0);
@@ -75,7 +75,7 @@ impl Figures {
     }
 
     /// As the API shows them.
-    pub(super) fn describe(&self) -> FiguresView {
+    pub(crate) fn describe(&self) -> FiguresView {
         let Totals { startup, exits, rebuffers, rebuffering, watching, dropped_frames } =
             self.totals;
         let whole = |number: f64| number.round() as u64;
@@ -101,8 +101,8 @@ impl Figures {
 /// Means over the current viewers, and from `starts` on, totals of the last five minutes.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "RegionQuality")]
-pub(super) struct FiguresView {
-    viewers: u64,
+pub(crate) struct FiguresView {
+    pub(super) viewers: u64,
     /// Viewers that send CMCD.
     reporting: u64,
     latency_ms: Option<u64>,

@@ -10,6 +10,7 @@ use headwater_context::Context;
 use headwater_context::meeting::CurrentSfu;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::hash::{BuildHasher as _, RandomState};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -21,8 +22,9 @@ use headwater_media::{GroupSeq, StreamName};
 pub(crate) use self::cluster::CALL_PREFIX;
 pub use self::cluster::{ClusterQuality, QualityView};
 pub(crate) use self::cmcd::Report;
-use self::figures::{Figures, Totals};
+pub(crate) use self::figures::{Figures, FiguresView, Totals};
 use self::player::{Player, Requested};
+use crate::history::{Countries, RecentClients};
 
 /// About 20 MB. Further players are not followed.
 const PLAYERS_MAX: usize = 100_000;
@@ -50,6 +52,7 @@ pub(crate) struct Quality {
     players: AtomicUsize,
     hasher: RandomState,
     others: cluster::Others,
+    clients: RecentClients,
 }
 
 impl Quality {
@@ -61,6 +64,7 @@ impl Quality {
             players: AtomicUsize::new(0),
             hasher: RandomState::new(),
             others: cluster::Others::default(),
+            clients: RecentClients::default(),
         }
     }
 
@@ -73,18 +77,23 @@ impl Quality {
         self.take_with(stream, report, None);
     }
 
+    fn is_live(&self, stream: &StreamName) -> bool {
+        self.context
+            .cluster
+            .view()
+            .borrow()
+            .stream(stream)
+            .is_some_and(|record| record.owner().is_some())
+    }
+
+    /// Each stream's figures with the totals of all time, and its viewers by country.
+    pub(crate) fn audiences(&self) -> BTreeMap<StreamName, (Figures, Countries)> {
+        self.clients.locate(&self.context, self.figures(false))
+    }
+
     fn take_with(&self, stream: &StreamName, report: &Report, requested: Option<Requested>) {
         // Made-up names must not become labels.
-        if !self.streams.contains_key(stream)
-            && self
-                .context
-                .cluster
-                .view()
-                .borrow()
-                .stream(stream)
-                .and_then(|record| record.owner())
-                .is_none()
-        {
+        if !self.streams.contains_key(stream) && !self.is_live(stream) {
             return;
         }
         let (now, id) = (self.now(), self.hasher.hash_one(&report.session));
@@ -174,6 +183,12 @@ impl Quality {
 }
 
 impl RequestObserver for Quality {
+    fn observe_start(&self, stream: &StreamName, client: IpAddr) {
+        if let Some(geo) = self.context.access.geo().filter(|_| self.is_live(stream)) {
+            self.clients.note(&geo, stream, client);
+        }
+    }
+
     fn observe(&self, request: &MediaRequest<'_>) {
         let Some(report) = Report::of_request(request.query, request.headers) else { return };
         let requested = request.media.and_then(|(rendition, msn, part)| {

@@ -10,14 +10,15 @@ use aws_lc_rs::{digest, hmac};
 use bytes::Bytes;
 use headwater_access::log_limit::LogLimit;
 use headwater_access::url_for_display;
+use headwater_cluster::cluster::Cluster;
 use headwater_live::clock::Clock;
 use headwater_media::StreamName;
 use headwater_tls::HttpsClient;
 use http::header::CONTENT_TYPE;
 use http::{Request, StatusCode};
 use tokio::sync::mpsc;
-use tokio_util::task::TaskTracker;
 
+use super::{Webhooks, by_origin};
 use crate::config::Webhook;
 
 /// Queues per receiver, each with one request in flight.
@@ -40,13 +41,16 @@ pub(super) struct Receiver {
 
 impl Receiver {
     /// Its tasks end once it is dropped and its queues are empty.
-    pub(super) fn start(
-        webhook: &Webhook,
-        client: &HttpsClient,
-        clock: Clock,
-        tasks: &TaskTracker,
-    ) -> Self {
-        let sender = Arc::new(Sender { webhook: webhook.clone(), client: client.clone(), clock });
+    pub(super) fn start(webhook: &Webhook, stored_id: Option<String>, all: &Webhooks) -> Self {
+        let Webhooks { client, clock, tasks, upstream, .. } = all;
+        let (webhook, upstream) = (webhook.clone(), upstream.load_full());
+        let sender = Arc::new(Sender {
+            webhook,
+            stored_id,
+            upstream,
+            client: client.clone(),
+            clock: *clock,
+        });
         let queues = std::array::from_fn(|_| {
             let (queue, mut events) = mpsc::channel(QUEUE_EVENTS_MAX);
             let sender = Arc::clone(&sender);
@@ -62,6 +66,10 @@ impl Receiver {
 
     pub(super) fn webhook(&self) -> &Webhook {
         &self.sender.webhook
+    }
+
+    pub(super) fn stored_id(&self) -> Option<&str> {
+        self.sender.stored_id.as_deref()
     }
 
     pub(super) fn wants(&self, event: &str, stream: &StreamName) -> bool {
@@ -115,6 +123,8 @@ impl Receiver {
 
 struct Sender {
     webhook: Webhook,
+    stored_id: Option<String>,
+    upstream: Option<Arc<Cluster>>,
     client: HttpsClient,
     clock: Clock,
 }
@@ -146,6 +156,9 @@ impl Sender {
     }
 
     async fn post(&self, event: Bytes) -> anyhow::Result<StatusCode> {
+        if let (Some(id), Some(cluster)) = (&self.stored_id, &self.upstream) {
+            return by_origin::post(cluster, id, &event).await;
+        }
         let mut request = Request::post(self.url()).header(CONTENT_TYPE, "application/json");
         if let Some(secret) = &self.webhook.secret {
             let time = self.clock.now().0 / 1_000_000;

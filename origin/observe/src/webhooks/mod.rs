@@ -1,5 +1,6 @@
 //! `[[webhooks]]`: tells the operator's services about streams, sessions, lots and publishers' problems.
 
+mod by_origin;
 mod delivery;
 #[cfg(test)]
 mod tests;
@@ -11,11 +12,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use bytes::Bytes;
 use headwater_access::signing::random_text;
 use headwater_cluster::cluster::Cluster;
+use headwater_cluster::command::Role;
 use headwater_cluster::view::View;
+use headwater_config::Tree;
 use headwater_live::clock::Clock;
 use headwater_live::sessions::{SessionChange, SessionSnapshot};
 use headwater_media::StreamName;
@@ -23,6 +26,7 @@ use headwater_tls::HttpsClient;
 use serde_json::{Value, json};
 use tokio_util::task::TaskTracker;
 
+pub(crate) use self::by_origin::CALL_PREFIX;
 use self::delivery::Receiver;
 use crate::config::Webhook;
 
@@ -34,6 +38,8 @@ pub(crate) struct Webhooks {
     client: HttpsClient,
     clock: Clock,
     node: u64,
+    /// On a relay, until it stops: its sessions hold this, and the cluster holds them.
+    upstream: ArcSwapOption<Cluster>,
     tasks: TaskTracker,
 }
 
@@ -46,9 +52,12 @@ impl Webhooks {
             client: context.client.clone(),
             clock: context.clock,
             node: context.cluster.node().0,
+            upstream: ArcSwapOption::from_pointee(
+                (context.cluster.role() == Role::Relay).then(|| context.cluster.clone()),
+            ),
             tasks,
         });
-        webhooks.configure(context.startup.list());
+        webhooks.configure(&context.config());
         let observer = Arc::clone(&webhooks);
         context.sessions.observe(move |change, session, subject| {
             observer.report_session(change, session, subject)
@@ -57,18 +66,22 @@ impl Webhooks {
     }
 
     /// Replaces the receivers. Events that are queued are still delivered.
-    pub(crate) fn configure(&self, webhooks: &[Webhook]) {
-        let known = self.receivers.load();
-        let receiver = |webhook| match known.iter().find(|receiver| receiver.webhook() == webhook) {
-            Some(receiver) => Arc::clone(receiver),
-            None => Arc::new(Receiver::start(webhook, &self.client, self.clock, &self.tasks)),
+    pub(crate) fn configure(&self, config: &Tree) {
+        let (known, in_file) = (self.receivers.load(), config.by_source::<Webhook>().0.len());
+        let receiver = |(position, webhook): (usize, &Webhook)| {
+            let id = (position >= in_file).then(|| config.id_of::<Webhook>(position));
+            let same = known
+                .iter()
+                .find(|known| known.webhook() == webhook && known.stored_id() == id.as_deref());
+            same.cloned().unwrap_or_else(|| Arc::new(Receiver::start(webhook, id, self)))
         };
-        self.receivers.store(Arc::new(webhooks.iter().map(receiver).collect()));
+        self.receivers.store(Arc::new(config.list().iter().enumerate().map(receiver).collect()));
     }
 
     /// Gives queued events a moment to leave.
     pub(crate) async fn finish(&self) {
         self.receivers.store(Arc::default());
+        self.upstream.store(None);
         self.tasks.close();
         if tokio::time::timeout(FINISH_TIMEOUT, self.tasks.wait()).await.is_err() {
             tracing::warn!("the node stops before all webhook events are delivered");

@@ -1,8 +1,7 @@
 //! The storages in `[[record]]`, and their retention.
 
 use headwater_config::Tree;
-use headwater_config::matches_any;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,7 +22,7 @@ pub(crate) struct Archives {
     pub(super) config: watch::Receiver<Arc<Tree>>,
     cluster: Cluster,
     announcer: Arc<Announcer>,
-    opened: Mutex<Vec<(String, StorageOptions, Arc<Archive>)>>,
+    opened: Mutex<HashMap<String, (StorageOptions, Arc<Archive>)>>,
 }
 
 impl Archives {
@@ -35,31 +34,36 @@ impl Archives {
         Self { config, cluster, announcer, opened: Mutex::default() }
     }
 
-    fn rules(&self) -> Vec<Record> {
-        self.config.borrow().list::<Record>().to_vec()
+    fn tree(&self) -> Arc<Tree> {
+        Arc::clone(&self.config.borrow())
     }
 
     pub(crate) fn rule(&self, stream: &StreamName) -> Option<Record> {
-        self.config
-            .borrow()
-            .list::<Record>()
-            .iter()
-            .find(|rule| matches_any(&rule.streams, stream))
-            .cloned()
+        self.tree().first_for(stream).cloned()
     }
 
+    /// A storage whose section was removed stays open, for the segments that wait in the spool.
     pub(crate) fn open(&self, to: &str) -> Result<Arc<Archive>, StorageError> {
-        let rule = self.rules().into_iter().find(|rule| rule.to.as_deref() == Some(to));
-        let options = rule
-            .ok_or_else(|| StorageError::Failed(format!("no [[record]] matches the stream or has to = {to:?} any more: add one, or stop the node and delete the recording in its spool folder")))?
-            .options;
-        let mut opened = self.opened.lock();
-        opened.retain(|(known, known_options, _)| known != to || *known_options == options);
-        if let Some((.., archive)) = opened.iter().find(|(known, ..)| known == to) {
+        let config = self.tree();
+        if let Some(rule) =
+            config.list::<Record>().iter().find(|rule| rule.to.as_deref() == Some(to))
+        {
+            return self.open_for(rule.clone());
+        }
+        let known = self.opened.lock().get(to).map(|(_, archive)| Arc::clone(archive));
+        known.ok_or_else(|| StorageError::Failed(format!("no [[record]] matches the stream or has to = {to:?} any more: add one, or stop the node and delete the recording in its spool folder")))
+    }
+
+    pub(super) fn open_for(
+        &self,
+        Record { to, options, .. }: Record,
+    ) -> Result<Arc<Archive>, StorageError> {
+        let (to, mut opened) = (to.unwrap_or_default(), self.opened.lock());
+        if let Some((_, archive)) = opened.get(&to).filter(|(known, _)| *known == options) {
             return Ok(Arc::clone(archive));
         }
-        let archive = Arc::new(Archive::open(to, &options.0)?);
-        opened.push((to.to_owned(), options, Arc::clone(&archive)));
+        let archive = Arc::new(Archive::open(&to, &options.0)?);
+        opened.insert(to, (options, Arc::clone(&archive)));
         Ok(archive)
     }
 
@@ -68,7 +72,10 @@ impl Archives {
     pub(crate) fn of(&self, stream: &StreamName) -> Result<Option<Arc<Archive>>, StorageError> {
         let state = STATES.get(&self.cluster.view().borrow(), stream);
         state.map_err(|error| StorageError::Failed(error.to_string()))?;
-        self.rule(stream).and_then(|rule| rule.to).map(|to| self.open(&to)).transpose()
+        self.rule(stream)
+            .filter(|rule| rule.to.is_some())
+            .map(|rule| self.open_for(rule))
+            .transpose()
     }
 
     /// Whether a `[[record]]` of this node names the stream's storage.
@@ -76,47 +83,47 @@ impl Archives {
         self.rule(stream).is_some_and(|rule| rule.to.is_some())
     }
 
-    /// The streams with recordings that fall under `rule`.
-    async fn streams_of(&self, rule: &Record) -> Result<Vec<StreamName>, StorageError> {
-        let mut streams = self.open(rule.to.as_deref().unwrap_or_default())?.streams().await?;
-        streams.retain(|stream| self.rule(stream).as_ref() == Some(rule));
-        Ok(streams)
+    /// The number of storages that are in use.
+    pub(crate) fn count(&self) -> usize {
+        self.opened.lock().len()
     }
 
     /// The location of each storage, once.
     pub(crate) fn locations(&self) -> BTreeSet<String> {
-        self.rules().into_iter().filter_map(|rule| rule.to).collect()
+        self.tree().list::<Record>().iter().filter_map(|rule| rule.to.clone()).collect()
     }
 
     /// Deletes what is older than `keep`. Every origin does, since a folder may be its own.
     pub(super) async fn expire(&self, recordings: &Recordings) {
         let mut config = self.config.clone();
         while recordings.context.cluster.role() == headwater_cluster::command::Role::Origin {
-            config.mark_unchanged();
-            let rules: Vec<_> =
-                self.rules().into_iter().filter(|rule| !rule.keep.is_zero()).collect();
-            for rule in &rules {
-                if let Err(error) = self.expire_by(rule, recordings).await {
-                    tracing::warn!(to = rule.to, %error, "cannot delete old recordings now");
+            let known = Arc::clone(&config.borrow_and_update());
+            let mut rules: Vec<&Record> = known.list().iter().collect();
+            rules.retain(|rule| !rule.keep.is_zero());
+            let locations: BTreeSet<_> =
+                rules.iter().filter_map(|rule| rule.to.as_deref()).collect();
+            for to in locations {
+                if let Err(error) = self.expire_in(to, recordings).await {
+                    tracing::warn!(to, %error, "cannot delete old recordings now");
                 }
             }
             let interval = rules.iter().map(|rule| rule.keep / 10).min().unwrap_or(Duration::MAX);
-            let _ = tokio::time::timeout(
-                interval.clamp(EXPIRY_INTERVALS.0, EXPIRY_INTERVALS.1),
-                config.changed(),
-            )
-            .await;
+            let (shortest, longest) = EXPIRY_INTERVALS;
+            tokio::time::sleep(shortest).await;
+            tokio::select! {
+                () = tokio::time::sleep(interval.clamp(shortest, longest) - shortest) => {}
+                _ = config.wait_for(|new| new.list::<Record>() != known.list::<Record>()) => {}
+            }
         }
     }
 
-    async fn expire_by(&self, rule: &Record, recordings: &Recordings) -> Result<(), StorageError> {
-        let archive = self.open(rule.to.as_deref().unwrap_or_default())?;
-        let before = recordings
-            .context
-            .clock
-            .now()
-            .plus_micros(-i64::try_from(rule.keep.as_micros()).unwrap_or(i64::MAX));
-        for stream in self.streams_of(rule).await? {
+    async fn expire_in(&self, to: &str, recordings: &Recordings) -> Result<(), StorageError> {
+        let (archive, now) = (self.open(to)?, recordings.context.clock.now());
+        for stream in archive.streams().await? {
+            let expires_here =
+                |rule: &Record| rule.to.as_deref() == Some(to) && !rule.keep.is_zero();
+            let Some(rule) = self.rule(&stream).filter(expires_here) else { continue };
+            let before = now.plus_micros(-i64::try_from(rule.keep.as_micros()).unwrap_or(i64::MAX));
             // Any of its recordings may be the one that runs.
             let Ok(state) = recordings.state(&stream) else { continue };
             if archive.expire(&stream, before, state.and_then(State::running)).await? > 0 {

@@ -193,3 +193,15 @@ pub struct RecordingStatus {
     /// At the stream's owner.
     upload: Option<UploadStatus>,
 }
+
+impl RecordingStatus {
+    /// Whether it is neither paused nor finished.
+    pub fn is_running(&self) -> bool {
+        self.state == "recording"
+    }
+
+    /// Why its uploads fail.
+    pub fn problem(&self) -> Option<String> {
+        Some(format!("the recording: {}", self.upload.as_ref()?.problem.as_ref()?))
+    }
+}

@@ -72,7 +72,23 @@ pub(super) async fn run(recordings: &Recordings) {
             if owner(&view, &stream) != Some(context.cluster.node()) {
                 continue;
             }
-            let Some(rule) = recordings.archives.rule(&stream) else { continue };
+            let Some(rule) = recordings.archives.rule(&stream) else {
+                // Its section was removed, which ends the recording.
+                if let Some(recorder) = recorders.remove(&stream) {
+                    match STATES
+                        .change(&context.cluster, &stream, |state| *state = None)
+                        .await
+                        .map_err(Unstored::from)
+                    {
+                        Ok(()) => recorder.release(context.clock.now(), true),
+                        Err(Unstored) => {
+                            must_retry = true;
+                            current.insert(stream, recorder);
+                        }
+                    }
+                }
+                continue;
+            };
             let state = states.get(&stream).map(|state| Ok(Some(*state)));
             let recorder = match state.unwrap_or_else(|| STATES.get(&view, &stream)) {
                 Ok(Some(state)) => follow(recordings, &mut recorders, (&stream, rule), state).await,
@@ -142,6 +158,10 @@ async fn follow(
         // The packager has yet to follow the new broadcast.
         None if !is_current => None,
         None => {
+            // Now, since the section may be gone by the first upload.
+            if let Err(error) = recordings.archives.open_for(rule.clone()) {
+                tracing::debug!(%stream, %error, "cannot open the storage yet");
+            }
             let to = rule.to.unwrap_or_default();
             let destination = Destination { to, stream: stream.clone(), recording: state.id };
             tracing::info!(%stream, recording = %state.id, "recording");

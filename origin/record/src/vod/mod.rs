@@ -13,13 +13,12 @@ mod segment;
 mod target;
 mod versions;
 
-use crate::config::{Record, RecordLimits};
+use crate::config::RecordLimits;
 use crate::recordings::Recordings;
 use headwater_context::Context;
 use headwater_http::Problem;
 use headwater_http::cors::{ANY_ORIGIN, preflight};
 use headwater_http::errors;
-use std::collections::HashSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -134,9 +133,9 @@ impl<'a> Visit<'a> {
         selection: Selection,
         turn: &Turn,
     ) -> Result<SelectedFiles, Problem> {
-        let config = self.context.config();
-        let storages: HashSet<_> = config.list::<Record>().iter().map(|rule| &rule.to).collect();
-        archive.limit_cache(self.memory().for_indexes() / storages.len().max(1) as u64);
+        archive.limit_cache(
+            self.memory().for_indexes() / self.recordings.archives.count().max(1) as u64,
+        );
 
         let _slot = self.limits.read(turn).await?;
         let files = archive.select(&self.target.stream, selection, self.context.clock.now());

@@ -81,12 +81,14 @@ pub(super) async fn moderated<B>(
 ) -> Result<StreamName, Problem> {
     let room = call.stream()?;
     let Err(refusal) = call.allow(Right::Admin).await else { return Ok(room) };
-    let may_moderate = refusal.status() == StatusCode::FORBIDDEN
-        && visit(rooms, call, &room)
-            .authorize()
-            .await
-            .is_ok_and(|visitor| visitor.client.rights.moderate);
-    if may_moderate { Ok(room) } else { Err(refusal) }
+    if refusal.status() == StatusCode::FORBIDDEN
+        && let Ok(visitor) = visit(rooms, call, &room).authorize().await
+        && visitor.client.rights.moderate
+    {
+        call.name_caller(visitor.client.subject.as_deref());
+        return Ok(room);
+    }
+    Err(refusal)
 }
 
 pub(super) async fn delete_room(rooms: Arc<RoomService>, call: Call) -> Result<NoContent, Problem> {

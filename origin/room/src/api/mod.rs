@@ -63,6 +63,7 @@ pub(crate) fn add(rooms: Arc<RoomService>, api: &mut Api) {
                    restore`. It is not encrypted, and needs `admin`";
     api.add((Method::GET, "/api/v1/cluster/backup"), "getBackup", summary, backup)
         .checks_access_itself()
+        .audited(true)
         .sends("application/x-tar")
         .fails(&[409]);
 

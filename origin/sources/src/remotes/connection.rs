@@ -1,6 +1,7 @@
 //! A source or a target, and what the operator is told about it.
 
 use std::collections::BTreeMap;
+use std::hash::{Hash, Hasher};
 
 use headwater_access::Secret;
 use headwater_config::When;
@@ -8,9 +9,11 @@ use headwater_media::StreamName;
 use headwater_tls::Fingerprint;
 use parking_lot::Mutex;
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
+use tokio::sync::Notify;
 
 use super::dormancy::Usage;
+use crate::config::{Pull, Push};
 use crate::remote_url::RemoteUrl;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -20,13 +23,41 @@ pub(super) enum Direction {
 }
 
 /// A source or a target of one stream.
-#[derive(Clone, PartialEq)]
+#[derive(Clone, PartialEq, Eq)]
 pub(super) struct Remote {
     pub(super) stream: StreamName,
     pub(super) direction: Direction,
     pub(super) url: RemoteUrl,
     pub(super) token: Option<Secret>,
     pub(super) fingerprint: Option<Fingerprint>,
+}
+
+impl Hash for Remote {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        self.stream.hash(hasher);
+    }
+}
+
+impl Remote {
+    pub(super) fn source(rule: &Pull) -> Option<Self> {
+        Some(Self {
+            stream: rule.stream.clone()?,
+            direction: Direction::Pull(rule.when),
+            url: rule.from.clone()?,
+            token: rule.token.clone(),
+            fingerprint: rule.fingerprint.as_deref().and_then(Fingerprint::parse),
+        })
+    }
+
+    pub(super) fn target(rule: &Push, stream: &StreamName) -> Option<Self> {
+        Some(Self {
+            stream: stream.clone(),
+            direction: Direction::Push,
+            url: rule.to.as_ref()?.for_stream(stream),
+            token: rule.token.clone(),
+            fingerprint: rule.fingerprint.as_deref().and_then(Fingerprint::parse),
+        })
+    }
 }
 
 /// The other side refuses the credentials. That is retried rarely, since cameras lock accounts.
@@ -53,21 +84,23 @@ struct Status {
 }
 
 /// A source or a target.
-#[derive(Serialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Source")]
 pub(super) struct SourceView {
     stream: String,
     #[schemars(extend("enum" = ["pull", "push"]))]
-    direction: &'static str,
+    direction: String,
     /// Which `[[pull]]` or `[[push]]` of the configuration it is, counted from 1.
     section: usize,
+    /// The id of its entry in the settings.
+    id: String,
     /// Without credentials, path and query.
     url: String,
     #[schemars(extend("enum" = ["idle", "connecting", "connected", "failed"]))]
-    state: &'static str,
+    state: String,
     /// Of a connected source that is pulled "always": how much of its media the node keeps.
     #[schemars(extend("enum" = ["awake", "dormant", "asleep", null]))]
-    activity: Option<&'static str>,
+    activity: Option<String>,
     /// The cause of the last failure, until it connects again. While it is connected, which track is
     /// missing and why.
     problem: Option<String>,
@@ -80,6 +113,8 @@ pub(super) struct Connection {
     /// Names the last segment of a live HLS source that was played, so that a retry repeats none.
     pub(super) last_segment: Mutex<Option<(u64, String)>>,
     pub(super) usage: Mutex<Usage>,
+    /// Wakes a source that waits for its first viewer.
+    pub(super) demand: Notify,
 }
 
 impl Connection {
@@ -89,6 +124,7 @@ impl Connection {
             status: Mutex::default(),
             last_segment: Mutex::default(),
             usage: Mutex::default(),
+            demand: Notify::new(),
         }
     }
 
@@ -149,7 +185,7 @@ impl Connection {
     /// `missing` tells which of a pulled stream's tracks are not playing.
     pub(super) fn describe(
         &self,
-        section: usize,
+        (section, id): (usize, String),
         missing: impl FnOnce() -> Vec<String>,
     ) -> SourceView {
         let (state, failure) = {
@@ -165,16 +201,18 @@ impl Connection {
         }
         SourceView {
             stream: self.remote.stream.to_string(),
-            direction: self.direction(),
+            direction: self.direction().into(),
             section,
+            id,
             url: self.remote.url.to_string(),
             state: match state {
                 State::Idle => "idle",
                 State::Connecting => "connecting",
                 State::Connected => "connected",
                 State::Failed => "failed",
-            },
-            activity: self.usage.lock().activity(),
+            }
+            .into(),
+            activity: self.usage.lock().activity().map(Into::into),
             problem: (!problems.is_empty()).then(|| problems.join("; ")),
         }
     }

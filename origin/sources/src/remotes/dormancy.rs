@@ -27,9 +27,9 @@ pub(super) struct Usage {
 
 impl Usage {
     /// Call it before the first frame, so that many sources take no more memory at their start.
-    pub(super) fn begin(&mut self, broadcast: Broadcast, config: &Tree) {
+    pub(super) fn begin(&mut self, broadcast: Broadcast, sources: &Sources) {
         self.broadcast = Some(broadcast);
-        self.update(config);
+        self.update(sources);
     }
 
     pub(super) fn activity(&self) -> Option<&'static str> {
@@ -40,14 +40,16 @@ impl Usage {
         })
     }
 
-    fn update(&mut self, config: &Tree) {
+    fn update(&mut self, sources: &Sources) {
         let Some(broadcast) = &self.broadcast else { return };
         self.last = broadcast.take_use().then(Instant::now).or(self.last);
         let unused = self.last.map_or(Duration::MAX, |at| at.elapsed());
-        let may_sleep = count(config) > config.section::<SourceLimits>().ready_sources as usize;
+        let (config, count) = (sources.context.config(), sources.always_pulled());
+        let limits = config.section::<SourceLimits>();
+        let may_sleep = count > limits.ready_sources as usize;
         self.is_asleep = unused > SLEEP_AFTER && may_sleep;
         broadcast.set_asleep(self.is_asleep);
-        broadcast.set_dormant(unused > LINGER && applies(config));
+        broadcast.set_dormant(unused > LINGER && count > limits.awake_sources as usize);
     }
 }
 
@@ -62,7 +64,7 @@ impl Drop for WakeOnDrop<'_> {
     }
 }
 
-fn count(config: &Tree) -> usize {
+pub(super) fn count(config: &Tree) -> usize {
     config.list::<Pull>().iter().filter(|rule| rule.when == When::Always).count()
 }
 
@@ -76,6 +78,6 @@ pub(super) async fn follow_use(sources: &Sources, connection: &Connection) {
     let _wake = WakeOnDrop(connection);
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
-        connection.usage.lock().update(&sources.context.config());
+        connection.usage.lock().update(sources);
     }
 }

@@ -1,6 +1,7 @@
 //! `[[pull]]` and `[[push]]`: keeps a task running for each, and retries those that fail.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
+mod api;
 mod connection;
 mod dial;
 mod dormancy;
@@ -15,30 +16,28 @@ mod tests;
 mod web;
 mod webrtc;
 
-use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::collections::{HashMap, HashSet};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::anyhow;
 use async_trait::async_trait;
 use futures_util::FutureExt as _;
 use headwater_cluster::command::Role;
-use headwater_config::{Tree, When, matches_any};
+use headwater_config::{Tree, When};
 use headwater_context::stream_rules::{Rule, Rules};
 use headwater_context::{Capability, Context};
-use headwater_http::Problem;
-use headwater_http::api::{Api, Call, Json};
+use headwater_http::api::Api;
 use headwater_media::StreamName;
-use headwater_tls::Fingerprint;
-use http::Method;
 use parking_lot::Mutex;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio_util::task::AbortOnDropHandle;
 
-use self::connection::{Connection, Denied, Direction, Remote, SourceView, State};
-use crate::config::{Pull, Push};
+use self::connection::{Connection, Denied, Direction, Remote, State};
+use crate::config::Pull;
 use crate::remote_url::RemoteProtocol;
 
 /// Starts the calls between nodes that say that a stream has viewers.
@@ -68,6 +67,7 @@ pub struct PullRule {
 }
 
 impl Rule for PullRule {
+    type Section = Pull;
     type Streams = StreamName;
     const MEMBER: &'static str = "pulls";
     const SECTION: &'static str = "a [[pull]]";
@@ -83,16 +83,15 @@ impl Rule for PullRule {
     }
 }
 
-#[derive(Serialize, JsonSchema)]
-struct SourceList {
-    sources: Vec<SourceView>,
-}
+type Tasks = Vec<(Arc<Connection>, AbortOnDropHandle<()>)>;
+type ByStream = HashMap<StreamName, Vec<Arc<Connection>>>;
 
 /// This node's sources and targets.
 pub struct Sources {
     context: Arc<Context>,
     rules: Arc<Rules<PullRule>>,
-    connections: Mutex<Vec<Arc<Connection>>>,
+    connections: Mutex<Arc<ByStream>>,
+    always_pulled: AtomicUsize,
     /// When a stream that this node pulls on demand last had a viewer, at any node.
     watched: Mutex<HashMap<StreamName, Instant>>,
 }
@@ -100,8 +99,7 @@ pub struct Sources {
 #[async_trait]
 impl Capability for Sources {
     fn api(self: Arc<Self>, api: &mut Api) {
-        let summary = "This node's sources and targets";
-        api.with(self).add((Method::GET, "/api/v1/sources"), "listSources", summary, Self::list);
+        api::add(self, api);
     }
 
     async fn run(self: Arc<Self>) {
@@ -109,19 +107,20 @@ impl Capability for Sources {
     }
 
     fn call_prefixes(&self) -> &'static [u8] {
-        &[CALL_PREFIX]
+        &[CALL_PREFIX, api::CALL_PREFIX]
     }
 
-    async fn answer(&self, _: u8, stream: &[u8]) -> Vec<u8> {
+    async fn answer(&self, prefix: u8, stream: &[u8]) -> Vec<u8> {
+        if prefix == api::CALL_PREFIX {
+            return self.answer_list(stream);
+        }
         self.note_viewers(stream);
         Vec::new()
     }
 
     fn warnings(&self, stream: &StreamName) -> Vec<String> {
         let mut warnings = self.rules.entries().warnings(stream);
-        for connection in
-            self.connections.lock().iter().filter(|known| known.remote.stream == *stream)
-        {
+        for connection in self.connections().get(stream).into_iter().flatten() {
             let Remote { direction, url, .. } = &connection.remote;
             let role = if *direction == Direction::Push { "target" } else { "source" };
             warnings
@@ -133,68 +132,77 @@ impl Capability for Sources {
 
 impl Sources {
     pub fn new(context: &Arc<Context>, rules: Rules<PullRule>) -> Arc<Self> {
-        let (connections, watched) = Default::default();
+        let (connections, always_pulled, watched) = Default::default();
         Arc::new(Self {
             context: Arc::clone(context),
             rules: Arc::new(rules),
             connections,
+            always_pulled,
             watched,
         })
     }
 
+    fn connections(&self) -> Arc<ByStream> {
+        Arc::clone(&self.connections.lock())
+    }
+
+    /// Sources follow the configuration; targets also follow the streams that this node owns.
     async fn follow(self: &Arc<Self>) {
-        let (mut config, mut streams) =
+        let (mut reloads, mut streams) =
             (self.context.reloads.clone(), self.context.streams.watch());
-        let mut tasks: Vec<(Arc<Connection>, AbortOnDropHandle<()>)> = Vec::new();
+        let (mut pulls, mut pushes, mut known) =
+            (Tasks::new(), Tasks::new(), Arc::<Tree>::default());
         while self.context.cluster.role() == Role::Origin {
-            let wanted = self.remotes(&config.borrow_and_update());
-            tasks.retain(|(known, _)| wanted.contains(&known.remote));
-            for remote in wanted {
-                if !tasks.iter().any(|(known, _)| known.remote == remote) {
-                    let connection = Arc::new(Connection::new(remote));
-                    let task =
-                        tokio::spawn(Arc::clone(self).keep_connected(Arc::clone(&connection)));
-                    tasks.push((connection, AbortOnDropHandle::new(task)));
-                }
+            let config = Arc::clone(&reloads.borrow_and_update());
+            if !Arc::ptr_eq(&config, &known) && config.list::<Pull>() != known.list::<Pull>() {
+                self.always_pulled.store(dormancy::count(&config), Ordering::Relaxed);
+                self.run_only(
+                    &mut pulls,
+                    config.list().iter().filter_map(Remote::source).collect(),
+                );
             }
-            *self.connections.lock() =
-                tasks.iter().map(|(connection, _)| Arc::clone(connection)).collect();
+            let names = self.context.streams.names().0;
+            let targets = names.iter().flat_map(|stream| {
+                config
+                    .all_for(stream)
+                    .into_iter()
+                    .filter_map(|(_, rule)| Remote::target(rule, stream))
+            });
+            self.run_only(&mut pushes, targets.collect());
+            known = config;
             tokio::select! {
-                _ = config.changed() => {}
+                _ = reloads.changed() => {}
                 _ = streams.changed() => {}
             }
         }
     }
 
-    /// The sources, and the targets of the streams that this node owns.
-    fn remotes(&self, config: &Tree) -> Vec<Remote> {
-        let pulls = config.list::<Pull>().iter().filter_map(|rule| {
-            Some(Remote {
-                stream: rule.stream.clone()?,
-                direction: Direction::Pull(rule.when),
-                url: rule.from.clone()?,
-                token: rule.token.clone(),
-                fingerprint: rule.fingerprint.as_deref().and_then(Fingerprint::parse),
-            })
-        });
-        let pushes = config.list::<Push>().iter().flat_map(|rule| {
-            self.context
-                .streams
-                .names()
-                .0
-                .into_iter()
-                .filter(|name| matches_any(&rule.streams, name))
-                .filter_map(|stream| {
-                    Some(Remote {
-                        url: rule.to.as_ref()?.for_stream(&stream),
-                        stream,
-                        direction: Direction::Push,
-                        token: rule.token.clone(),
-                        fingerprint: rule.fingerprint.as_deref().and_then(Fingerprint::parse),
-                    })
-                })
-        });
-        pulls.chain(pushes).collect()
+    /// Starts and stops tasks, so that each of `wanted` has one.
+    fn run_only(self: &Arc<Self>, tasks: &mut Tasks, mut wanted: HashSet<Remote>) {
+        let ended: Vec<_> =
+            tasks.extract_if(.., |(known, _)| !wanted.remove(&known.remote)).collect();
+        let mut connections = self.connections.lock();
+        for (ended, _task) in ended {
+            let stream = ended.remote.stream.clone();
+            if let Entry::Occupied(mut of_stream) = Arc::make_mut(&mut connections).entry(stream) {
+                of_stream.get_mut().retain(|known| !Arc::ptr_eq(known, &ended));
+                if of_stream.get().is_empty() {
+                    of_stream.remove();
+                }
+            }
+        }
+        for remote in wanted {
+            let of_stream =
+                Arc::make_mut(&mut connections).entry(remote.stream.clone()).or_default();
+            let connection = of_stream.push_mut(Arc::new(Connection::new(remote)));
+            let task = tokio::spawn(Arc::clone(self).keep_connected(Arc::clone(connection)));
+            tasks.push((Arc::clone(connection), AbortOnDropHandle::new(task)));
+        }
+    }
+
+    /// The number of sources that are pulled "always".
+    fn always_pulled(&self) -> usize {
+        self.always_pulled.load(Ordering::Relaxed)
     }
 
     async fn keep_connected(self: Arc<Self>, connection: Arc<Connection>) {
@@ -241,25 +249,5 @@ impl Sources {
             RemoteProtocol::Rtmp => Box::pin(rtmp::push(self, connection, broadcast)).await,
             _ => Box::pin(webrtc::push(self, connection, broadcast)).await,
         }
-    }
-
-    async fn list(self: Arc<Self>, _: Call) -> Result<Json<SourceList>, Problem> {
-        let config = self.context.config();
-        let describe = |connection: &Arc<Connection>| {
-            let Remote { stream, direction, url, .. } = &connection.remote;
-            let is_target = |rule: &Push| {
-                matches_any(&rule.streams, stream)
-                    && rule.to.as_ref().is_some_and(|to| to.for_stream(stream) == *url)
-            };
-            let at = match direction {
-                Direction::Push => config.list::<Push>().iter().position(is_target),
-                Direction::Pull(_) => config
-                    .list::<Pull>()
-                    .iter()
-                    .position(|rule| rule.stream.as_ref() == Some(stream)),
-            };
-            connection.describe(at.unwrap_or(0) + 1, || self.missing_tracks(stream))
-        };
-        Ok(Json(SourceList { sources: self.connections.lock().iter().map(describe).collect() }))
     }
 }

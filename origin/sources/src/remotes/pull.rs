@@ -44,18 +44,26 @@ impl Sources {
             when == When::Always
                 || self.watched.lock().get(stream).is_some_and(|at| at.elapsed() < LINGER)
         };
-        let mut since = Instant::now();
+        let (mut since, mut views) = (Instant::now(), self.context.cluster.view());
         loop {
-            if !is_wanted()
-                || self.context.streams.is_draining()
-                || on_air(&self.context.cluster.view().borrow(), stream).is_some()
-            {
-                since = Instant::now();
+            let is_on_air = on_air(&views.borrow_and_update(), stream).is_some();
+            if !is_wanted() || self.context.streams.is_draining() || is_on_air {
                 connection.set_state(State::Idle);
+                // There may be thousands of idle sources, so they do not poll.
+                if is_wanted() {
+                    tokio::time::sleep(CHECK_INTERVAL).await;
+                    if is_on_air && views.changed().await.is_err() {
+                        return Ok(());
+                    }
+                } else {
+                    connection.demand.notified().await;
+                }
+                since = Instant::now();
             } else if self.rank(stream).is_some_and(|rank| since.elapsed() >= TURN * rank) {
                 break;
+            } else {
+                tokio::time::sleep(CHECK_INTERVAL).await;
             }
-            tokio::time::sleep(CHECK_INTERVAL).await;
         }
         connection.set_state(State::Connecting);
         let pull = async {
@@ -124,7 +132,7 @@ impl Sources {
         if connection.remote.direction == Direction::Pull(When::Watched) {
             publisher.wait_long_for_video();
         } else if let Some((broadcast, _)) = self.context.streams.owned(stream) {
-            connection.usage.lock().begin(broadcast, &self.context.config());
+            connection.usage.lock().begin(broadcast, self);
         }
         connection.connected();
         Ok((publisher, session))
@@ -162,7 +170,10 @@ impl Sources {
         };
         let mut watched = self.watched.lock();
         watched.retain(|_, at| at.elapsed() < LINGER);
-        watched.insert(stream, Instant::now());
+        watched.insert(stream.clone(), Instant::now());
+        for connection in self.connections().get(&stream).into_iter().flatten() {
+            connection.demand.notify_one();
+        }
     }
 
     /// Tells the origins of this node's viewers of streams that are pulled on demand.

@@ -3,6 +3,7 @@
 
 mod access;
 mod cluster;
+mod cluster_streams;
 mod node;
 mod operator_token;
 pub(super) mod page_status;
@@ -35,6 +36,7 @@ pub(super) fn add(site: &Arc<Site>, api: &mut Api) {
         operator_token::add,
         sessions::add,
         cluster::add,
+        cluster_streams::add,
         access::add,
     ] {
         add(&mut api.with(Arc::clone(site)));

@@ -11,6 +11,7 @@ use http::StatusCode;
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 
 use crate::app::Addresses;
 use crate::http::Site;
@@ -32,6 +33,13 @@ struct Node {
     uptime_seconds: i64,
     /// Whether clients on other machines are allowed.
     open: bool,
+    /// Whether a key, user, rule or webhook decides who may publish and play.
+    protected: bool,
+    /// Whether the caller has `admin`.
+    operator: bool,
+    /// For an operator: the folders below which stored settings may record.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    recording_folders: Option<Vec<PathBuf>>,
     listeners: Listeners,
     /// Streams that are live or waiting for their publisher.
     streams: usize,
@@ -57,7 +65,7 @@ struct Reloaded {
     needs_restart: Vec<String>,
 }
 
-async fn node(site: Arc<Site>, _: Call) -> Result<Json<Node>, Problem> {
+async fn node(site: Arc<Site>, call: Call) -> Result<Json<Node>, Problem> {
     let app = &site.app;
     let tls = site.services.as_ref().map(|services| services.addresses).unwrap_or_default();
     let plain = app.addresses.get().cloned().unwrap_or_default();
@@ -70,6 +78,11 @@ async fn node(site: Arc<Site>, _: Call) -> Result<Json<Node>, Problem> {
         state: if site.context.is_draining() { "draining" } else { "running" },
         uptime_seconds: app.clock.now().micros_since(app.started) / 1_000_000,
         open: app.access.is_open(),
+        protected: app.access.is_protected(),
+        operator: call.is_operator(),
+        recording_folders: call
+            .is_operator()
+            .then(|| headwater_record::roots(&site.context.config())),
         listeners: Listeners { plain, https: tls.https, rtmps: tls.rtmps },
         streams: app.streams.list().len(),
         sessions: app.sessions.list().len(),

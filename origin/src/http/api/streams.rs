@@ -33,15 +33,15 @@ struct StreamList {
 }
 
 #[derive(Serialize, JsonSchema)]
-struct Stream {
+pub(super) struct Stream {
     #[serde(flatten)]
-    stream: StreamView,
+    pub(super) stream: StreamView,
     renditions: Vec<RenditionView>,
-    quality: Option<QualityView>,
+    pub(super) quality: Option<QualityView>,
     /// Null unless the publisher is connected to this node.
-    health: Option<HealthView>,
+    pub(super) health: Option<HealthView>,
     redundancy: Option<RedundancyView>,
-    recording: Option<RecordingStatus>,
+    pub(super) recording: Option<RecordingStatus>,
 }
 
 /// A video rendition that the stream's owner can transcode.
@@ -75,32 +75,39 @@ impl RenditionView {
 }
 
 async fn list(site: Arc<Site>, call: Call) -> Result<Json<StreamList>, Problem> {
-    let sessions = SessionIndex::of(site.app.sessions.list());
-    let describe = |broadcast: &Broadcast| {
-        let name = broadcast.name();
-        Some((name.clone(), view_of(&site.app, name, &sessions, call.is_operator())?))
-    };
-    let mut views: Vec<_> = site.app.streams.list().iter().filter_map(describe).collect();
-    complete(&site, &mut views).await;
-    Ok(Json(StreamList { streams: views.into_iter().map(|(_, view)| view).collect() }))
+    let names = site.app.streams.list().iter().map(|broadcast| broadcast.name().clone()).collect();
+    Ok(Json(StreamList { streams: several(&site, names, call.is_operator()).await }))
 }
 
 async fn get(site: Arc<Site>, call: Call) -> Result<Json<Stream>, Problem> {
     let (app, name) = (&site.app, call.stream()?);
-    // Players poll this after a stream ends, so skip the session lookup then.
-    let is_here = app.streams.get(&name).is_some();
-    let sessions = SessionIndex::of(if is_here { app.sessions.of(&name) } else { Vec::new() });
-    let Some(view) = view_of(app, &name, &sessions, call.is_operator()) else {
+    one(&site, &name, call.is_operator()).await.map(Json).ok_or_else(|| {
         let publisher = app.streams.publisher_elsewhere(&name).map(view::short);
-        return Err(match app.streams.is_published_elsewhere(&name) {
+        match app.streams.is_published_elsewhere(&name) {
             true => errors::published_elsewhere(&name).published_by(publisher),
             false => errors::no_such_stream(&name),
-        });
-    };
-    let mut views = [(name, view)];
-    complete(&site, &mut views).await;
+        }
+    })
+}
+
+pub(super) async fn several(site: &Site, names: Vec<StreamName>, is_operator: bool) -> Vec<Stream> {
+    let sessions = SessionIndex::of(site.app.sessions.list());
+    let describe =
+        |name| view_of(&site.app, &name, &sessions, is_operator).map(|view| (name, view));
+    let mut views: Vec<_> = names.into_iter().filter_map(describe).collect();
+    complete(site, &mut views).await;
+    views.into_iter().map(|(_, view)| view).collect()
+}
+
+pub(super) async fn one(site: &Site, name: &StreamName, is_operator: bool) -> Option<Stream> {
+    let app = &site.app;
+    // Players poll this after a stream ends, so skip the session lookup then.
+    let is_here = app.streams.get(name).is_some();
+    let sessions = SessionIndex::of(if is_here { app.sessions.of(name) } else { Vec::new() });
+    let mut views = [(name.clone(), view_of(app, name, &sessions, is_operator)?)];
+    complete(site, &mut views).await;
     let [(_, view)] = views;
-    Ok(Json(view))
+    Some(view)
 }
 
 /// Fills in what the capabilities know.

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use headwater_cluster::cluster::NodeStatus;
 use headwater_live::sessions::SessionSnapshot;
 use headwater_media::{BroadcastState, MediaKind, SessionId, Track};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::app::Addresses;
 
@@ -115,7 +115,7 @@ pub struct StreamView {
 }
 
 /// A video resolution.
-#[derive(Serialize, Debug, JsonSchema)]
+#[derive(Serialize, Deserialize, Debug, JsonSchema)]
 #[schemars(rename = "Resolution")]
 pub struct ResolutionView {
     /// Width in pixels.

@@ -26,7 +26,7 @@ use std::sync::Arc;
 use headwater_live::streams::{Streams, TranscodedTracks};
 use headwater_media::{Broadcast, StreamName};
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use tokio_util::task::AbortOnDropHandle;
 
 pub use self::ffmpeg::is_installed;
@@ -105,26 +105,42 @@ pub async fn run(
     options: VideoOptions,
     ladder_of: impl Fn(&StreamName) -> Ladder,
 ) {
+    follow(streams, options, ladder_of, watch::channel(()).1).await;
+}
+
+/// Like [`run`], and asks for the ladders of live streams again whenever `reloads` changes.
+#[doc(hidden)]
+pub async fn follow<T>(
+    streams: Streams,
+    options: VideoOptions,
+    ladder_of: impl Fn(&StreamName) -> Ladder,
+    mut reloads: watch::Receiver<T>,
+) {
     let transcoder = Transcoder::new(options);
-    let mut running: HashMap<StreamName, (TranscodedTracks, AbortOnDropHandle<()>)> =
+    let mut running: HashMap<StreamName, (TranscodedTracks, watch::Sender<Ladder>, _)> =
         HashMap::new();
     let mut changes = streams.watch();
     loop {
-        running.retain(|_, (tracks, _)| !tracks.is_closed());
+        running.retain(|_, (tracks, ..)| !tracks.is_closed());
         let is_new = |broadcast: &Broadcast| !running.contains_key(broadcast.name());
         for broadcast in streams.list().into_iter().filter(is_new).collect::<Vec<_>>() {
             let Some(tracks) = streams.transcoded_tracks(&broadcast) else { continue };
             let name = broadcast.name().clone();
+            let (ladder, ladders) = watch::channel(ladder_of(&name));
             let supervisor = Supervisor::new(
                 Arc::clone(&transcoder),
                 broadcast,
                 tracks.clone(),
-                ladder_of(&name),
+                ladder.borrow().clone(),
             );
-            running.insert(name, (tracks, AbortOnDropHandle::new(tokio::spawn(supervisor.run()))));
+            let task = AbortOnDropHandle::new(tokio::spawn(supervisor.run(ladders)));
+            running.insert(name, (tracks, ladder, task));
         }
-        if changes.changed().await.is_err() {
-            return;
+        tokio::select! {
+            changed = changes.changed() => if changed.is_err() { return },
+            Ok(()) = reloads.changed() => for (name, (_, ladder, _)) in &running {
+                ladder.send_if_modified(|old| std::mem::replace(old, ladder_of(name)) != *old);
+            },
         }
     }
 }

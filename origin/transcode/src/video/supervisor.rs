@@ -56,6 +56,8 @@ pub(super) struct Supervisor {
     broadcast: Broadcast,
     tracks: TranscodedTracks,
     ladder: Ladder,
+    /// The rungs of this broadcast's earlier ladders.
+    earlier_rungs: Vec<Rung>,
     /// Named after the first group published here, so that no other owner's init section has the
     /// same name.
     first_version: Option<ConfigVersion>,
@@ -79,6 +81,7 @@ impl Supervisor {
             broadcast,
             tracks,
             ladder,
+            earlier_rungs: Vec::new(),
             first_version: None,
             rungs: None,
             running: HashMap::new(),
@@ -90,7 +93,7 @@ impl Supervisor {
 
     /// Runs while this node owns the stream. The source's parts set the pace, or its groups if
     /// there is nothing to transcode.
-    pub(super) async fn run(mut self) {
+    pub(super) async fn run(mut self, mut ladders: watch::Receiver<Ladder>) {
         let (mut changes, mut requests) =
             (self.broadcast.watch(), self.broadcast.watch_rendition_requests());
         while !self.tracks.is_closed() {
@@ -103,9 +106,22 @@ impl Supervisor {
                 Some(()) = changed(&mut pace) => {}
                 _ = changes.changed() => {}
                 _ = requests.changed() => {}
+                Ok(()) = ladders.changed() => self.take_ladder(ladders.borrow().clone()),
                 Some(Ok((name, outcome))) = self.threads.join_next() => self.stopped(&name, outcome),
             }
         }
+    }
+
+    /// A size keeps its first bitrate, since players and caches have its init section.
+    fn take_ladder(&mut self, mut ladder: Ladder) {
+        self.earlier_rungs.append(&mut self.ladder.rungs);
+        self.earlier_rungs.sort_by_key(|rung| rung.lines());
+        self.earlier_rungs.dedup_by_key(|rung| rung.lines());
+        for rung in &mut ladder.rungs {
+            let earlier = self.earlier_rungs.iter().find(|earlier| earlier.lines() == rung.lines());
+            *rung = *earlier.unwrap_or(rung);
+        }
+        (self.ladder, self.rungs) = (ladder, None);
     }
 
     fn update(&mut self, source: Option<&Track>, now: Instant) {
@@ -137,7 +153,10 @@ impl Supervisor {
         // Smallest first, in case of a limit.
         for (rung, plan) in planned.into_iter().rev() {
             let request = requests.iter().find(|request| request.name == plan.name);
-            let is_wanted = request.is_some() || (self.ladder.always && plan.is_listed);
+            let is_in = |rungs: &[Rung]| rungs.iter().any(|other| other.lines() == rung.lines());
+            let is_withdrawn = is_in(&self.earlier_rungs) && !is_in(&self.ladder.rungs);
+            let is_wanted =
+                request.is_some() || (self.ladder.always && plan.is_listed && !is_withdrawn);
             if let Some(running) = self.running.get(&plan.name) {
                 running.control.is_idle.store(!is_wanted, Ordering::Relaxed);
             } else if is_wanted && plan.problem.is_none() {

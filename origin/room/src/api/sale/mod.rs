@@ -114,6 +114,7 @@ fn below_lot(operation: &mut Operation) -> &mut Operation {
 pub(super) async fn clerk<B>(rooms: &RoomService, call: &Call<B>) -> Result<Clerk, Problem> {
     let (room, key) = (call.stream()?, idempotency_key(call)?);
     let clerk = |name: Option<&str>, proof| {
+        call.name_caller(name);
         let (hub, name) = (Arc::clone(&rooms.hub), name.unwrap_or(OPERATOR).to_owned());
         Clerk { hub, room: room.clone(), name, key, proof }
     };

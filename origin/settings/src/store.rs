@@ -1,0 +1,107 @@
+//! Joins a node's file and the stored settings into the configuration in force.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use headwater_access::StoredAccess;
+use headwater_cluster::cluster::Cluster;
+use headwater_config::{Schema, Tree};
+use parking_lot::{Mutex, MutexGuard};
+
+use crate::catalog::{self, Catalog, Stored};
+use crate::token_key;
+
+/// What a node applies.
+pub struct InForce {
+    /// The file, followed by the stored settings.
+    pub tree: Arc<Tree>,
+    pub access: StoredAccess,
+}
+
+/// A node's stored settings.
+pub struct Store {
+    cluster: Cluster,
+    pub(crate) schemas: &'static [Schema],
+    catalog: Mutex<Catalog>,
+    /// The value of the token key that is in force.
+    token_key: Mutex<Option<Bytes>>,
+}
+
+impl Store {
+    pub fn new(cluster: Cluster, schemas: &'static [Schema], file: Arc<Tree>) -> Arc<Self> {
+        Arc::new(Self {
+            cluster,
+            schemas,
+            catalog: Catalog::new(file).into(),
+            token_key: Mutex::default(),
+        })
+    }
+
+    /// As of this node's view.
+    pub(crate) fn catalog(&self) -> MutexGuard<'_, Catalog> {
+        let mut catalog = self.catalog.lock();
+        catalog.follow(&self.cluster);
+        catalog
+    }
+
+    pub(crate) fn file(&self) -> Arc<Tree> {
+        Arc::clone(&self.catalog.lock().file)
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        self.catalog.lock().count()
+    }
+
+    /// The configuration, if it has changed since it was last taken.
+    pub fn changes(&self) -> Option<InForce> {
+        let catalog = self.catalog();
+        let has_new_key = catalog.view.shared(token_key::NAME) != self.token_key.lock().as_ref();
+        (catalog.is_changed || has_new_key).then(|| self.take_from(catalog))
+    }
+
+    /// The configuration.
+    pub fn take(&self) -> InForce {
+        self.take_from(self.catalog())
+    }
+
+    /// The configuration with another file, which is kept unless `check` refuses the result.
+    pub fn reload(
+        &self,
+        file: Arc<Tree>,
+        check: impl FnOnce(&Tree) -> anyhow::Result<()>,
+    ) -> anyhow::Result<InForce> {
+        let mut new = Catalog::new(file);
+        new.follow(&self.cluster);
+        check(&merge(&new.file, &new.all()))?;
+        *self.catalog.lock() = new;
+        Ok(self.take())
+    }
+
+    fn take_from(&self, mut catalog: MutexGuard<'_, Catalog>) -> InForce {
+        catalog.is_changed = false;
+        *self.token_key.lock() = catalog.view.shared(token_key::NAME).cloned();
+        let (file, sections) = (Arc::clone(&catalog.file), catalog.all());
+        let (cluster_key, is_whole) =
+            (token_key::public(&catalog.view), catalog.check_whole().is_ok());
+        metrics::gauge!("headwater_settings_entries").set(catalog.count() as f64);
+        drop(catalog);
+        let mut left_out = sections.iter().flatten().filter(|stored| stored.problem.is_some());
+        let problems = left_out.clone().count() + usize::from(!is_whole);
+        metrics::gauge!("headwater_settings_problems").set(problems as f64);
+        let may_protect =
+            |section| file.list_named(section).is_none_or(|list| list.traits().protects);
+        let is_incomplete = !is_whole
+            || left_out.any(|stored| stored.entry.is_none() && may_protect(&stored.section));
+        let tree = Arc::new(merge(&file, &sections));
+        InForce {
+            access: StoredAccess { cluster_key, is_incomplete, ..tree.stored_access() },
+            tree,
+        }
+    }
+}
+
+fn merge(file: &Tree, sections: &[Vec<Arc<Stored>>]) -> Tree {
+    let mut tree = file.clone();
+    sections.iter().for_each(|entries| catalog::add_to(&mut tree, entries.iter()));
+    tree
+}
