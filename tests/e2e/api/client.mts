@@ -31,6 +31,22 @@ async function node(api: Api) {
   assert.equal(ok(await api.GET('/api/v1/sources')).sources[0]?.direction, 'pull');
 }
 
+async function settings(api: Api) {
+  const [one, path] = ['/api/v1/settings/{section}/{id}', { section: 'play.rules', id: 'slow' }] as const;
+  assert.equal(ok(await api.GET('/api/v1/settings')).sections.length, 14);
+  const { etag } = ok(await api.PUT(one, { params: { path }, body: { streams: ['slow/*'] } }));
+  const guarded = { path, header: { 'If-Match': etag } };
+  ok(await api.PATCH(one, { params: guarded, body: { target_latency: '3s' } }));
+  assert.equal((await api.DELETE(one, { params: guarded })).error?.type, 'precondition-failed');
+  assert.equal(ok(await api.GET(one, { params: { path } })).target_latency, '3s');
+  assert.equal(ok(await api.GET('/api/v1/settings/{section}', { params: { path } })).entries[0]?.source, 'api');
+  ok(await api.DELETE(one, { params: { path } }));
+  assert.ok(ok(await api.POST('/api/v1/tokens', { body: { play: ['slow/*'], expires_in: 60 } })).token);
+  ok(await api.POST('/api/v1/token-key/rotate'));
+  assert.ok(ok(await api.GET('/api/v1/audit')).entries.some(({ operation }) => operation === 'deleteSetting'));
+  assert.deepEqual(ok(await api.GET('/api/v1/cluster/sources')).sources, []);
+}
+
 async function ads(api: Api, { stream }: Scene) {
   const params = { path: { stream } };
   const body = { duration: '30s', mp4: 'https://ads.example/a.mp4' };
@@ -53,6 +69,12 @@ async function streams(api: Api, { stream, until }: Scene) {
     const { health, redundancy, recording, renditions } = ok(await api.GET('/api/v1/streams/{stream}', { params }));
     return Boolean(health && redundancy && recording?.upload && renditions.length);
   });
+  await until(
+    'it has a history',
+    async () => ok(await api.GET('/api/v1/streams/{stream}/-/history', { params })).points.length > 0,
+  );
+  assert.equal(ok(await api.GET('/api/v1/cluster/streams')).streams[0]?.recording, true);
+  assert.ok(ok(await api.GET('/api/v1/cluster/streams/{stream}', { params })).health);
   assert.equal(ok(await api.GET('/api/v1/streams')).streams[0]?.name, stream);
   assert.equal(ok(await api.POST('/api/v1/streams/{stream}/-/record/pause', { params })).state, 'paused');
   assert.equal(ok(await api.DELETE('/api/v1/streams/{stream}/-/record', { params })).state, 'finished');
@@ -151,5 +173,5 @@ async function sessions(api: Api, { stream }: Scene) {
 export async function callEverything(scene: Scene, observer: Middleware) {
   const api = createClient<paths>({ baseUrl: scene.url });
   api.use(observer);
-  for (const part of [node, ads, streams, rooms, sale, cluster, sessions]) await part(api, scene);
+  for (const part of [node, settings, ads, streams, rooms, sale, cluster, sessions]) await part(api, scene);
 }

@@ -7,6 +7,7 @@ import path from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BINARY, ROOT } from '../lib/node.mjs';
+import { call, must } from '../lib/operator.mjs';
 import { Program } from '../lib/processes.mjs';
 import { Caller, verify } from '../lib/sale-api.mjs';
 import { scratchFolder } from '../lib/services.mjs';
@@ -22,6 +23,7 @@ const CLOCK = {
   FAKETIME_DONT_FAKE_MONOTONIC: '1',
 };
 const TERMS = { currency: 'EUR', increments: [{ from: 0, step: 1_000 }] };
+const SETTING = ['PUT settings/play.rules/slow', { streams: 'slow', target_latency: '3s' }];
 
 const folder = scratchFolder();
 const nodes = ['eu-1', 'eu-2', 'eu-3', 'us-1'].map((name, index) => ({
@@ -57,12 +59,18 @@ test('a cluster is upgraded under bids, and then runs a sale in its old room', a
   const clerk = at(nodes[0], { sub: 'cleo', room: 'clerk' });
   for (const node of [nodes[0], nodes[3], nodes[1], nodes[2]]) {
     if (node !== nodes[0]) assert.equal((await clerk.api('PUT', 'sale', TERMS)).json.reason, 'too-old');
+    if (node !== nodes[0]) {
+      assert.equal((await call(nodes[0], null, ...SETTING)).json.type, 'older-node');
+      await must(nodes[0], null, 'POST node/reload');
+    }
     await node.program.stop();
     launch(node, BINARY);
     await ready(node);
     const enough = receipts.length + 12;
     await until(`bids go on after ${node.name}`, () => receipts.length >= enough, 60_000);
   }
+  await must(nodes[0], null, ...SETTING);
+  assert.equal((await must(nodes[2], null, 'GET audit?operation=reloadNode,putSetting')).entries.length, 4);
   await clerk.must('PUT', 'sale', TERMS);
   await clerk.must('POST', 'lots', 'lot,title,start,reserve\n101,Clock,100,150\n');
   const ann = at(nodes[3], { sub: 'ann', room: 'bid' });

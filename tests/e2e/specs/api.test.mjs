@@ -63,6 +63,8 @@ test('a generated client calls every operation, and every answer fits its schema
       HEADWATER_PULL: `[{stream="camera",from="rtsp://127.0.0.1:${await ports()}/a",when="watched"}]`,
       HEADWATER_RENDITIONS: '[{streams="**",ladder=["144p"]}]',
       HEADWATER_CAPTIONS: '[{streams="**",languages=["en"]}]',
+      // Only the client switches to the backup, however busy the machine is.
+      HEADWATER_INGEST__BACKUP_AFTER: '60s',
       HEADWATER_ROOMS__GUESTS: '**',
     },
   });
