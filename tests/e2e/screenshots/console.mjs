@@ -11,7 +11,7 @@ export async function shootConsole(browser, { admin }) {
 
   await ops.follow(STREAM);
   await page.locator('.tree').getByText('b/s').first().waitFor();
-  await save(page, 'console-stream', 876);
+  await save(page, 'console-stream', 872);
 
   await ops.follow('Cameras and restreams');
   await ops.row('Failing').waitFor();

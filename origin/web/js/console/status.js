@@ -10,7 +10,10 @@ function originLinks() {
   const origins = session.cluster.nodes.filter(({ role, state }) => role === 'origin' && state !== 'down');
   return origins.map(({ name, http }, index) => {
     const base = http.find((url) => /^https?:\/\//.test(url));
-    return [index > 0 && ', ', base ? h('a', { class: 'nowrap', href: `${base}/${window.location.hash}` }, name) : name];
+    return [
+      index > 0 && ', ',
+      base ? h('a', { class: 'nowrap', href: `${base}/${window.location.hash}` }, name) : name,
+    ];
   });
 }
 

@@ -123,7 +123,10 @@ export function healthTab(name) {
         'Viewers now': stream === undefined ? '–' : count(viewers),
         'Peak, last hour': count(Math.max(history.peak_viewers, viewers)),
         'Watch time, last hour': lasted(history.watch_seconds),
-        'Latency now': milliseconds(quality?.latency_ms),
+        // Not every player knows its latency.
+        ...(quality?.latency_ms
+          ? { 'Latency now': milliseconds(quality.latency_ms) }
+          : { 'Start-up time': milliseconds(quality?.startup_ms) }),
       }),
     );
     render(plots, charts(history));
