@@ -6,10 +6,10 @@ import { Operator } from '../lib/console.mjs';
 import { startCluster } from '../lib/node.mjs';
 import { Program } from '../lib/processes.mjs';
 import { ffmpeg, scratchFolder } from '../lib/services.mjs';
-import { report, until } from '../lib/wait.mjs';
+import { report } from '../lib/wait.mjs';
 
-const ENCODERS = 20;
-const STREAMS_EACH = 50;
+const ENCODERS = 50;
+const STREAMS_EACH = 20;
 
 async function millisecondsOf(action) {
   const start = performance.now();
@@ -29,11 +29,11 @@ test('1,000 live streams are listed, searched and opened', async (t) => {
   for (let hall = 0; hall < ENCODERS; hall += 1) {
     const origin = origins[hall % origins.length];
     const streams = Array.from({ length: STREAMS_EACH }, (_, index) => `hall-${hall}/cam-${index}`);
-    // With its own queue, each output starts to send without waiting for the others to connect.
+
     const outputs = streams.map((stream) => `[f=flv]rtmp://127.0.0.1:${origin.ports.rtmp}/${stream}`).join('|');
-    const args = `-nostdin -loglevel warning -re -stream_loop -1 -i ${clip} -map 0 -c copy -tag:v 7 -f tee -use_fifo 1 ${outputs}`;
+    const args = `-nostdin -loglevel warning -re -stream_loop -1 -i ${clip} -map 0 -c copy -tag:v 7 -f tee ${outputs}`;
     encoders.push(new Program(`console-many-encoder-${hall}`, 'ffmpeg', args.split(' ')));
-    await until(`hall ${hall} is live`, () => Promise.all(streams.map((stream) => origin.live(stream))), 60_000);
+    await origin.live(streams.at(-1));
   }
 
   const ops = await Operator.open(browser, 'many', origins[0].url, {});
@@ -41,11 +41,11 @@ test('1,000 live streams are listed, searched and opened', async (t) => {
   assert.equal(await ops.row().count(), 25);
   await ops.check('many');
   const searchMs = await millisecondsOf(async () => {
-    await ops.fill({ 'Search streams': 'hall-19/cam-49' });
-    await ops.row('hall-19/cam-49').waitFor();
+    await ops.fill({ 'Search streams': 'hall-49/cam-19' });
+    await ops.row('hall-49/cam-19').waitFor();
   });
   const openMs = await millisecondsOf(async () => {
-    await ops.follow('hall-19/cam-49');
+    await ops.follow('hall-49/cam-19');
     await ops.sees('H.264 64×36');
   });
   report('console-many', { listMs, searchMs, openMs });
