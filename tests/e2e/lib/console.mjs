@@ -43,7 +43,7 @@ export class Operator {
   /** Follows a link within the console, and waits for the new view, which takes the focus. */
   async follow(name) {
     await this.page.getByRole('link', { name, exact: true }).first().press('Enter');
-    await this.page.locator('main:focus').waitFor();
+    await this.page.locator('main:focus, #view [autofocus]:focus').waitFor();
   }
 
   field(label) {

@@ -171,7 +171,7 @@ test('a set-up that fails halfway leaves nothing behind', async () => {
   await ops.fill({ 'Stream name': 'studio' });
   await ops.page.getByLabel('Record this stream').press('Space');
   await ops.press('Set up the stream');
-  await ops.isAlerted('“studio” already exists in auth.rules');
+  await ops.isAlerted('studio already has an access rule');
   assert.deepEqual(
     (await entriesOf('record')).map(({ streams }) => streams),
     [[STREAM]],
@@ -208,7 +208,7 @@ test('a camera and a restream show why they fail, and connect once they are corr
   await ops.press('Add a camera');
   await ops.fill({ 'Stream name': 'cam/gate', Address: `ftp://${closed}` });
   await ops.press('Add');
-  await ops.isAlerted(/^Address: .*rtsp/);
+  await ops.isAlerted(/^Address: .*rtsp.* or whep/);
   await ops.check('add-camera');
   await ops.fill({ Address: `rtsp://user:camera-secret@${closed}/main` });
   await ops.confirm('Add');
@@ -225,15 +225,15 @@ test('a camera and a restream show why they fail, and connect once they are corr
   await ops.follow('Cameras and restreams');
 
   await ops.press('Edit partner');
-  await ops.fill({ to: `rtmp://127.0.0.1:${outside.ports.rtmp}/live/copy` });
+  await ops.fill({ Address: `rtmp://127.0.0.1:${outside.ports.rtmp}/live/copy` });
   await ops.confirm('Save');
   await outside.live('live/copy');
-  await ops.press('Edit cam@gate');
-  await ops.fill({ from: `srt://127.0.0.1:${outside.ports.srt}?streamid=read:live/copy` });
+  await ops.press('Edit cam/gate');
+  await ops.fill({ Address: `srt://127.0.0.1:${outside.ports.srt}?streamid=read:live/copy` });
   await ops.confirm('Save');
   for (const name of ['cam/gate', 'partner']) await ops.row(name, /Connected on/).waitFor();
-  await ops.button('Edit cam@gate').and(ops.page.locator(':focus')).waitFor();
-  for (const id of ['cam@gate', 'partner']) {
+  await ops.button('Edit cam/gate').and(ops.page.locator(':focus')).waitFor();
+  for (const id of ['cam/gate', 'partner']) {
     await ops.press(`Delete ${id}`);
     await ops.confirm('Delete');
   }
@@ -463,6 +463,51 @@ test('the first rule protects a node only after the operator has agreed', async 
   await local.press('Set up the stream');
   await local.button('Make a stream key').waitFor();
   assert.equal((await outside.api('/api/v1/node')).protected, true);
+  await local.follow('Its settings');
+  await local.press('Delete first');
+  await local.sees('this turns off access control');
+});
+
+test('a new stream keeps the retention and limits of wider entries, and a deletion says what follows', async (t) => {
+  const streams = ['pub/*'];
+  const limits = { networks: ['192.0.2.0/24'], countries: ['DE'] };
+  await change(origins[0], 'PUT', 'settings/record/archive', { streams, to: storage, keep: '92d' });
+  await change(origins[0], 'PUT', 'settings/auth.rules/public', {
+    streams,
+    play: 'anyone',
+    publish: 'token',
+    ...limits,
+  });
+  await change(origins[0], 'PUT', 'settings/auth.users/chief', { name: 'chief', password: PASSWORD, admin: true });
+  const chief = await Operator.open(browser, 'chief', origins[0].url);
+  t.after(() => chief.close());
+  await chief.fill({ User: 'chief', Password: PASSWORD });
+  await chief.press('Sign in');
+  await chief.follow('New stream');
+  await chief.field('Stream name').and(chief.page.locator(':focus')).fill('pub/paid');
+  await chief.page.getByLabel('Record this stream').press('Space');
+  await chief.press('Set up the stream');
+  await chief.sees(/archive already records this stream .* kept for 92d/);
+  await chief.sees('Viewers stay limited to 192.0.2.0/24 and DE');
+  assert.deepEqual(
+    (await entriesOf('record?stream=pub/paid')).map(({ id }) => id),
+    ['archive'],
+  );
+  const [{ play, networks, countries }] = await entriesOf('auth.rules?stream=pub/paid');
+  assert.deepEqual({ play, networks, countries }, { play: 'token', ...limits });
+
+  for (const [section, name, consequence] of [
+    ['record', 'archive', 'the recordings are no longer listed'],
+    ['auth.users', 'chief', 'this locks you out'],
+    ['auth.rules', 'pub/paid', 'The rule public then applies: anyone may watch'],
+  ]) {
+    await chief.page.goto(`${origins[0].url}/#/settings/${section}`);
+    await chief.press(`Delete ${name}`);
+    await chief.sees(consequence);
+    await chief.confirm('Cancel');
+  }
+  await change(origins[0], 'PATCH', 'settings/auth.rules/pub@paid', { order: 1 });
+  await chief.sees('Never applies to pub/paid');
 });
 
 test('1,000 streams are paged and searched, and the focus stays on its stream when the list changes', async () => {

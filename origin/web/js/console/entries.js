@@ -4,6 +4,9 @@ import { get, getIfPresent, send } from './api.js';
 
 /** @import { Entry, Section, Value } from './types.js' */
 
+/** @type {Partial<Record<string, string>>} */
+const KINDS = { pull: 'a camera', record: 'a recording entry', 'auth.rules': 'an access rule' };
+
 /**
  * @param {string} section
  * @param {string} id
@@ -64,7 +67,10 @@ export async function createEntry(section, id, body) {
     return await response.json();
   } catch (error) {
     if (!hasStatus(error, 412)) throw error;
-    throw new Error(`“${id}” already exists in ${section}. Choose another name, or edit that entry.`, { cause: error });
+    const stream = String(body.stream ?? body.streams);
+    const kind = idFor(stream) === id && KINDS[section];
+    const cause = kind ? `${stream} already has ${kind}` : `The name “${id}” is taken`;
+    throw new Error(`${cause}. Choose another name, or edit the existing one.`, { cause: error });
   }
 }
 

@@ -1,8 +1,9 @@
 // The dialogs that add, change and delete an entry of any section. Their fields come from the API's description.
 import { hasStatus } from '../../sdk/request.js';
+import { consequencesOfDeleting } from './consequences.js';
 import { ask } from './dialog.js';
 import { h } from './dom.js';
-import { changeEntry, createEntry, deleteEntry, readEntry } from './entries.js';
+import { changeEntry, createEntry, deleteEntry, idFor, readEntry, streamsOf } from './entries.js';
 import { valueText } from './format.js';
 import { field, input, listIn, select, textarea } from './forms.js';
 import { notify } from './notice.js';
@@ -14,6 +15,23 @@ import { actions, banner, note, rowButton } from './widgets.js';
 
 /** @type {Key} */
 const ORDER = { name: 'order', type: 'integer', description: 'Entries with a lower number apply first.', default: 0 };
+export const CONNECT_CHOICES = { always: 'Always', watched: 'Only while it has viewers' };
+/** @type {Partial<Record<string, string>>} as in the forms that add a camera or a restream */
+const SOURCE_LABELS = {
+  stream: 'Stream name',
+  streams: 'Streams',
+  from: 'Address',
+  to: 'Address',
+  when: 'Connect',
+  token: 'Bearer token',
+  fingerprint: 'Certificate fingerprint',
+};
+
+/**
+ * The stream's name if the id was made from it, or else the id.
+ * @param {Entry} entry
+ */
+const nameOf = (entry) => streamsOf(entry).find((stream) => idFor(stream) === entry.id) ?? entry.id;
 
 /**
  * A description of the API, in which backticks mark code.
@@ -45,13 +63,14 @@ class KeyField {
   /**
    * @param {Key} key
    * @param {Entry} [entry]
+   * @param {string} [label]
    */
-  constructor(key, entry) {
+  constructor(key, entry, label = key.name) {
     this.key = key;
-    this.control = controlFor(key);
+    this.control = label === SOURCE_LABELS.when ? select(CONNECT_CHOICES) : controlFor(key);
     this.control.name = key.name;
     this.rebase(entry?.[key.name]);
-    this.element = field(key.name, this.control, [
+    this.element = field(label, this.control, [
       described(key.description),
       key.type === 'list' && ' One on each line.',
       this.#stored.includes('<hidden>') && ' Leave it as it is to keep the secret, or enter the whole value anew.',
@@ -87,9 +106,10 @@ class KeyField {
  * @param {Section} section
  * @param {Entry} [entry]
  */
-function fieldsOf({ keys, ordered }, entry) {
+function fieldsOf({ name: section, keys, ordered }, entry) {
+  const labels = entry && ['pull', 'push'].includes(section) ? SOURCE_LABELS : {};
   const own = keys.filter(({ name }) => name !== 'id');
-  return (ordered ? [...own, ORDER] : own).map((key) => new KeyField(key, entry));
+  return (ordered ? [...own, ORDER] : own).map((key) => new KeyField(key, entry, labels[key.name]));
 }
 
 /** @param {KeyField[]} fields */
@@ -134,13 +154,13 @@ function conflictText(fields, read, current) {
 function askToEdit(section, entry) {
   const fields = fieldsOf(section, entry);
   let read = entry;
-  ask(`Edit ${entry.id}`, {
+  ask(`Edit ${nameOf(entry)}`, {
     content: fields.map(({ element }) => element),
     action: 'Save',
     async submit() {
       try {
         const { warnings } = await changeEntry(section.name, read, editsIn(fields));
-        notify(`Saved ${entry.id}`, warnings);
+        notify(`Saved ${nameOf(entry)}`, warnings);
       } catch (error) {
         if (!hasStatus(error, 404, 412)) throw error;
         const current = await readEntry(section.name, entry.id);
@@ -158,22 +178,15 @@ function askToEdit(section, entry) {
  * @param {Section} section
  * @param {Entry} entry
  */
-function askToDelete({ name, entries }, entry) {
-  ask(`Delete ${entry.id}?`, {
-    content: [
-      note(`This removes the entry from ${name} on all nodes, at once.`),
-      name.startsWith('auth.') &&
-        entries === 1 &&
-        banner(
-          'warn',
-          'It is the last one. A cluster without any rule, user, key or access webhook ignores tokens, and can be managed only from a node’s own machine.',
-        ),
-    ],
+async function askToDelete(section, entry) {
+  const consequences = await consequencesOfDeleting(section, entry);
+  ask(`Delete ${nameOf(entry)}?`, {
+    content: [consequences.map((text) => banner('warn', text)), note('This applies on all nodes, at once.')],
     action: 'Delete',
     isDestructive: true,
     async submit() {
-      await deleteEntry(name, entry);
-      notify(`Deleted ${entry.id}`);
+      await deleteEntry(section.name, entry);
+      notify(`Deleted ${nameOf(entry)}`);
     },
   });
 }
@@ -185,7 +198,7 @@ function askToDelete({ name, entries }, entry) {
 export function entryActions(section, entry) {
   if (entry.source === 'file') return actions(note('Set in the file'));
   return actions(
-    rowButton('Edit', entry.id, () => askToEdit(section, entry)),
-    rowButton('Delete', entry.id, () => askToDelete(section, entry)),
+    rowButton('Edit', nameOf(entry), () => askToEdit(section, entry)),
+    rowButton('Delete', nameOf(entry), () => askToDelete(section, entry)),
   );
 }

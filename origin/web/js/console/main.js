@@ -127,7 +127,11 @@ async function keepRefreshing() {
   }
 }
 
-const focusContent = () => find('#main').focus({ preventScroll: true });
+function focusContent() {
+  const main = find('#main');
+  const field = main.querySelector('#view [autofocus]');
+  (field instanceof HTMLElement ? field : main).focus({ preventScroll: true });
+}
 
 window.addEventListener('hashchange', () => {
   if (!shown) return;

@@ -1,5 +1,6 @@
 // The form that sets up a stream: an access rule for it, and its recording.
 import { explain } from './api.js';
+import { limitsOf, storageOf } from './consequences.js';
 import { h } from './dom.js';
 import { createEntry, deleteEntry, firstMatch, idFor } from './entries.js';
 import { field, form, input, listIn, option, select, streamNameIn, textarea } from './forms.js';
@@ -10,7 +11,7 @@ import { loadSession, mayManage, session } from './session.js';
 import { linkButton, pageHead } from './widgets.js';
 
 /** @import { Entry, Value, View } from './types.js' */
-/** @typedef {{section: string, body: Record<string, Value>}} Draft */
+/** @typedef {{section: string, body?: Record<string, Value>, remark?: string}} Draft without a body, nothing is stored */
 
 /**
  * The `order` that puts a new entry before the one that applies so far.
@@ -38,6 +39,7 @@ async function draftRule(stream, play) {
   return {
     section: 'auth.rules',
     body: { streams: [stream], play, publish: 'token', ...limits, order: orderBefore(first) },
+    remark: limitsOf(first) && `Viewers stay limited to ${limitsOf(first)}, as in the rule ${first?.id}.`,
   };
 }
 
@@ -48,11 +50,13 @@ async function draftRule(stream, play) {
  */
 async function draftRecording(stream, storage) {
   const first = await firstMatch('record', stream);
-  if (first?.source === 'file')
-    throw new Error(
-      `The configuration file already has ${stream} recorded to ${first.to}. Untick “Record this stream”.`,
-    );
-  return { section: 'record', body: { streams: [stream], ...storage, order: orderBefore(first) } };
+  if (!first) return { section: 'record', body: { streams: [stream], ...storage } };
+  // An entry before that one could hide the stream's recordings, or have them deleted sooner.
+  const start = first.automatic === false ? ' It starts a recording only when the API asks for one.' : '';
+  return {
+    section: 'record',
+    remark: `The entry ${first.id} already records this stream ${storageOf(first)}. That stays, in place of the storage and time in the form.${start}`,
+  };
 }
 
 /**
@@ -63,6 +67,7 @@ async function draftRecording(stream, storage) {
  */
 async function store(id, [draft, ...rest]) {
   if (!draft) return [];
+  if (!draft.body) return store(id, rest);
   const entry = await createEntry(draft.section, id, draft.body);
   try {
     return [...(entry.warnings ?? []), ...(await store(id, rest))];
@@ -148,7 +153,7 @@ function recordingFields() {
       'fieldset',
       { class: 'options', oninput: update },
       h('legend', {}, 'Recording'),
-      option(wanted, 'Record this stream'),
+      option(wanted, 'Record this stream', 'A stream that is already recorded keeps its storage and retention.'),
       details,
     ),
     chosen: () =>
@@ -162,7 +167,7 @@ function recordingFields() {
 
 /** @returns {View} */
 export function newStreamView() {
-  const name = input({ required: true, placeholder: 'live/studio' });
+  const name = input({ required: true, autofocus: true, placeholder: 'live/studio' });
   const access = accessFields();
   const recording = recordingFields();
 
@@ -174,7 +179,8 @@ export function newStreamView() {
     if (storage) drafts.push(await draftRecording(stream, storage));
     if (play) drafts.push(await draftRule(stream, play));
     if (drafts.length > 0) {
-      notify(`${stream} is set up`, [...new Set(await store(idFor(stream), drafts))]);
+      const warnings = new Set(await store(idFor(stream), drafts));
+      notify(`${stream} is set up`, [...drafts.flatMap(({ remark }) => remark || []), ...warnings]);
       await loadSession();
     }
     window.location.hash = streamAddress(stream, 'connect');

@@ -13,6 +13,8 @@ export async function loadSession() {
   const response = await call('node', { signal: AbortSignal.timeout(NODE_TIMEOUT_MS) });
   const node = await response.json();
   session.cluster = await get('cluster');
+  // Without a quorum nobody leads, though the node still names the last leader.
+  for (const member of session.cluster.nodes) member.leader &&= session.cluster.quorum;
   session.node = node;
 }
 

@@ -5,6 +5,7 @@ import { listEntries, listSections } from './entries.js';
 import { askToAdd, described, entryActions } from './entry-editor.js';
 import { count, valueText } from './format.js';
 import { PAGE_SIZE, Pager, noMatch } from './pager.js';
+import { shadowWarning } from './precedence.js';
 import { actions, button, emptyState, note, pageHead, pending, row, table } from './widgets.js';
 
 /** @import { Entry, Route, Section, View } from './types.js' */
@@ -27,6 +28,8 @@ const TITLES = {
   'steering.pathways': 'CDN pathways',
 };
 const COLUMNS = ['Entry', 'Values', ''];
+/** How many of a section's first entries are checked for hiding a listed one. */
+const LEADING_MAX = 1000;
 
 /** @param {Section} section */
 const titleOf = ({ name }) => TITLES[name] ?? name;
@@ -34,14 +37,20 @@ const titleOf = ({ name }) => TITLES[name] ?? name;
 /**
  * @param {Section} section
  * @param {Entry} entry
+ * @param {Entry[]} leading the entries that may precede it, in order
  */
-function entryCells(section, entry) {
+function entryCells(section, entry, leading) {
+  const warning = section.ordered && shadowWarning(entry, leading);
   const names = section.keys.map(({ name }) => name).filter((name) => name !== 'id' && valueText(entry[name]));
   if (entry.order) names.push('order');
   const values = names.map((name) => [h('dt', {}, name), h('dd', {}, valueText(entry[name]))]);
   return [
     h('span', { class: 'name' }, entry.id),
-    [h('dl', { class: 'values' }, values), entry.problem && note(`Not in force on this node: ${entry.problem}`, 'bad')],
+    [
+      h('dl', { class: 'values' }, values),
+      entry.problem && note(`Not in force on this node: ${entry.problem}`, 'bad'),
+      warning && note(warning, 'warn'),
+    ],
     entryActions(section, entry),
   ];
 }
@@ -76,6 +85,8 @@ export function settingsView({ name }) {
       offset: pager.offset,
       limit: PAGE_SIZE,
     });
+    const lacksEarlier = section.ordered && (pager.search || pager.offset > 0);
+    const leading = lacksEarlier ? (await listEntries(section.name, { limit: LEADING_MAX })).entries : entries;
     if (pager.clamp(total)) refreshNow();
     render(
       about,
@@ -86,7 +97,7 @@ export function settingsView({ name }) {
       add,
       button('Add an entry', () => askToAdd(section), 'main'),
     );
-    const rows = entries.map((entry) => row(entry.id, ...entryCells(section, entry)));
+    const rows = entries.map((entry) => row(entry.id, ...entryCells(section, entry, leading)));
     if (total > 0) render(list, table('Entries', COLUMNS, rows), pager.controls(total));
     else
       render(
@@ -122,7 +133,7 @@ export function settingsTab(stream) {
       row(
         `${section.name}/${entry.id}`,
         h('a', { href: `#/settings/${section.name}` }, titleOf(section)),
-        ...entryCells(section, entry),
+        ...entryCells(section, entry, entries),
       ),
     );
   }

@@ -45,6 +45,14 @@ export function credentials() {
   return authorization ? { authorization } : {};
 }
 
+/** The user's name, or null without a sign-in by password. */
+export function signedInUser() {
+  const [scheme, encoded] = authorization.split(' ');
+  if (scheme !== 'Basic') return null;
+  const bytes = Uint8Array.from(atob(encoded), (byte) => byte.charCodeAt(0));
+  return new TextDecoder().decode(bytes).split(':')[0];
+}
+
 /** Whether the page shows the form instead of the console. */
 export function isSigningIn() {
   return !form.hidden;

@@ -2,7 +2,7 @@
 import { ask } from './dialog.js';
 import { h } from './dom.js';
 import { createEntry, idFor } from './entries.js';
-import { idInput } from './entry-editor.js';
+import { CONNECT_CHOICES, idInput } from './entry-editor.js';
 import { field, input, listIn, select, streamNameIn } from './forms.js';
 import { notify } from './notice.js';
 
@@ -30,7 +30,7 @@ function rareFields(protocol) {
 export function askForCamera(added) {
   const name = input({ required: true, placeholder: 'cam/gate' });
   const from = input({ name: 'from', required: true, placeholder: 'rtsp://user:password@10.0.0.9/main' });
-  const when = select({ always: 'Always', watched: 'Only while it has viewers' });
+  const when = select(CONNECT_CHOICES);
   const rare = rareFields('WHEP');
   ask('Add a camera', {
     content: [

@@ -114,7 +114,8 @@ function tokenForm(stream, right) {
   const lifetime = lifetimeSelect(right === 'publish' ? '365d' : '7d');
   const result = h('div', { class: 'stack' });
   async function submit() {
-    const { token, expires, warnings } = await signToken({ [right]: [stream] }, lifetime.value);
+    const sub = right === 'publish' ? `key:${stream}` : undefined;
+    const { token, expires, warnings } = await signToken({ [right]: [stream], sub }, lifetime.value);
     result.replaceChildren(
       ...nodesOf([
         banner(

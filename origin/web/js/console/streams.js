@@ -121,7 +121,9 @@ export function streamsView() {
         list,
         emptyState(
           'No streams yet',
-          'Choose “New stream” to get what to paste into OBS. A stream also appears here as soon as it is published.',
+          isRelay()
+            ? 'A stream appears here as soon as it is published to an origin.'
+            : 'Choose “New stream” to get what to paste into OBS. A stream also appears here as soon as it is published.',
         ),
       );
     else if (found.length === 0) render(list, noMatch());
