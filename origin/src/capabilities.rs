@@ -29,7 +29,6 @@ pub(crate) struct Capabilities {
     pub(crate) sports: Arc<Sports>,
     pub(crate) standbys: Arc<Standbys>,
     pub(crate) observer: Arc<Observer>,
-    pub(crate) settings: Arc<SettingsService>,
 }
 
 impl Capabilities {
@@ -73,10 +72,10 @@ impl Capabilities {
             sports.clone(),
             Sources::new(context, rules.share()),
             standbys.clone(),
-            settings.clone(),
+            settings,
             // Last, since the others have events to send as they finish.
             observer.clone(),
         ];
-        Self { all, webrtc, rooms, ads, recordings, sports, standbys, observer, settings }
+        Self { all, webrtc, rooms, ads, recordings, sports, standbys, observer }
     }
 }

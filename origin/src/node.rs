@@ -23,6 +23,7 @@ use headwater_context::Context;
 use headwater_context::stream_rules::StreamRules;
 use headwater_drm::ContentKeys;
 use headwater_hls::packager::Packager;
+use headwater_hls::packager::protection::Protector;
 use headwater_hls::service::HlsService;
 use headwater_http::health::Health;
 use headwater_http::server::HttpServer;
@@ -153,7 +154,8 @@ impl Node {
             clock,
             sessions: Sessions::new(clock, options::count(tree.limits.sessions)),
             streams,
-            packager: Packager::new(options::packager(&tree)).with_protector(keys.protector()),
+            packager: Packager::new(options::packager(&tree))
+                .with_protector(protector(&keys, &store)),
             bridges,
             sfu: ArcSwapOption::empty(),
             webrtc: WebRtcSessions::new(options::count(tree.limits.whep_waiting)),
@@ -206,7 +208,7 @@ impl Node {
                 current,
                 Arc::clone(&shared_access),
                 store,
-                &capabilities,
+                capabilities.all.clone(),
             ),
             capabilities,
             access: shared_access,
@@ -352,6 +354,16 @@ impl Node {
         }
         Ok(())
     }
+}
+
+/// A broadcast stays as it began, so a node that learns of a stream and its stored `drm` at once must
+/// apply that first.
+fn protector(keys: &Arc<ContentKeys>, store: &Arc<Store>) -> Protector {
+    let (protect, store) = (keys.protector(), Arc::clone(store));
+    Arc::new(move |stream| {
+        store.settle();
+        protect(stream)
+    })
 }
 
 /// Sends HLS players to other nodes once this node is removed from its cluster and receives no more
@@ -505,6 +517,12 @@ fn log_startup(app: &App, addresses: &Addresses, tls: TlsAddresses) {
     } else if app.access.is_open() {
         tracing::warn!(
             "OPEN TO EVERYBODY: [auth] open = true lets any address publish, play and use the API"
+        );
+    } else if app.config.tree().cluster.join.is_some()
+        || app.config.tree().cluster.join_url.is_some()
+    {
+        tracing::info!(
+            "only this machine may publish and play, unless the cluster's access settings allow others"
         );
     } else {
         tracing::warn!(

@@ -13,7 +13,6 @@ use anyhow::Context as _;
 use parking_lot::Mutex;
 
 use crate::access::SharedAccess;
-use crate::capabilities::Capabilities;
 
 /// The node's keys that start like this take effect at once, as do the sections that can be repeated.
 const RELOADED: &[&str] = &[
@@ -61,13 +60,13 @@ impl Reloader {
         current: watch::Sender<Arc<Tree>>,
         access: Arc<SharedAccess>,
         store: Arc<Store>,
-        named: &Capabilities,
+        capabilities: Vec<Arc<dyn Capability>>,
     ) -> Arc<Self> {
         app.sessions.set_client_share(current.borrow().limits.client_connection_share);
         let (load, turn) = Default::default();
-        let (app, capabilities) = (Arc::clone(app), named.all.clone());
+        let app = Arc::clone(app);
         let reloader = Arc::new(Self { app, current, access, capabilities, store, load, turn });
-        named.settings.connect(Arc::<Self>::downgrade(&reloader));
+        reloader.store.connect(Arc::<Self>::downgrade(&reloader));
         reloader
     }
 

@@ -118,7 +118,7 @@ impl Change {
             encoded = record.encode();
         }
         if let (Some(old), Some(new)) = (&old, &new) {
-            hidden::check_recipient(&self.body, old, new)?;
+            hidden::check_recipient(&self.given(Some(old)), old, new)?;
         }
         let mut writes = catalog.place((section, id), &encoded)?;
         writes.push((REVISION.to_owned(), Some(revision.to_string().into())));
@@ -149,13 +149,20 @@ impl Change {
         Ok(())
     }
 
+    /// The body, with masks for the secrets that it keeps.
+    fn given(&self, old: Option<&Stored>) -> Values {
+        let mut given = self.body.clone();
+        hidden::merge_named(&mut given, old.filter(|_| self.verb == Verb::Patch));
+        given
+    }
+
     /// The entry's values after the change, and its order.
     fn values(
         &self,
         list: &dyn AnyList,
         old: Option<&Stored>,
     ) -> Result<(Values, i32), SettingsError> {
-        let (mut given, defaults) = (self.body.clone(), json::whole(&*list.example()));
+        let (mut given, defaults) = (self.given(old), json::whole(&*list.example()));
         given.retain(|key, _| !IGNORED.contains(&key.as_str()));
         hidden::restore(&mut given, old)?;
         let base = old.filter(|_| self.verb == Verb::Patch);

@@ -10,6 +10,7 @@ mod change;
 mod claims;
 mod error;
 mod hidden;
+mod metric_help;
 mod record;
 mod store;
 #[cfg(test)]
@@ -19,12 +20,13 @@ mod tokens;
 mod views;
 mod writer;
 
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use headwater_cluster::command::Role;
-use headwater_config::Tree;
+use headwater_cluster::view::View;
 use headwater_context::versions::Releases;
 use headwater_context::{Capability, Context};
 use headwater_http::api::Api;
@@ -32,13 +34,8 @@ use tokio::sync::{Mutex, Semaphore, watch};
 
 use self::audit::AuditLog;
 use self::error::SettingsError;
-pub use self::store::{InForce, Store};
-
-pub const METRICS: &[(&str, &str)] = &[
-    ("headwater_settings_entries", "Stored settings."),
-    ("headwater_settings_problems", "Stored settings that this node cannot read or apply."),
-    ("headwater_audit_dropped_total", "Audit entries that are only in this node's own log."),
-];
+pub use self::metric_help::METRICS;
+pub use self::store::{Configured, InForce, Store};
 
 /// Putting settings in force takes time in proportion to their number. Up to this many, a change is in
 /// force before it is answered.
@@ -48,18 +45,11 @@ const APPLY_INTERVAL: Duration = Duration::from_millis(250);
 /// Maximum wait to learn whether this node's copy is current. Without a quorum it is read as it is.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The node's configuration in force.
-pub trait Configured: Send + Sync {
-    /// Whether a reload would accept `new`.
-    fn check(&self, new: &Tree) -> anyhow::Result<()>;
-    /// Puts [`Store::changes`] in force. May block.
-    fn apply_stored(&self);
-}
-
 pub struct SettingsService {
     context: Arc<Context>,
     store: Arc<Store>,
-    node: OnceLock<Weak<dyn Configured>>,
+    /// Whether it has applied a state of the cluster from after this node joined.
+    has_joined: AtomicBool,
     releases: watch::Receiver<Releases>,
     audit: Arc<AuditLog>,
     /// Changes are made one at a time.
@@ -76,7 +66,7 @@ impl SettingsService {
         Arc::new(Self {
             context: Arc::clone(context),
             store,
-            node: OnceLock::new(),
+            has_joined: AtomicBool::new(false),
             releases,
             audit: AuditLog::new(context),
             turn: Mutex::default(),
@@ -84,18 +74,8 @@ impl SettingsService {
         })
     }
 
-    /// Only the first call has an effect.
-    pub fn connect(&self, node: Weak<dyn Configured>) {
-        self.node.get_or_init(|| node);
-    }
-
-    fn node(&self) -> Result<Arc<dyn Configured>, SettingsError> {
-        let node = self.node.get().and_then(Weak::upgrade);
-        node.ok_or_else(|| SettingsError::Unavailable("the node is stopping".into()))
-    }
-
     async fn apply(&self) {
-        if let Ok(node) = self.node()
+        if let Ok(node) = self.store.node()
             && let Err(error) = tokio::task::spawn_blocking(move || node.apply_stored()).await
         {
             tracing::error!(%error, "cannot apply the stored settings");
@@ -105,11 +85,14 @@ impl SettingsService {
     /// Ends with the cluster.
     async fn follow(&self) {
         let (mut views, mut applied) = (self.context.cluster.view(), None);
+        let this = self.context.cluster.node();
+        let state_of = |view: &View| (view.config().version, view.node(this).is_some());
         loop {
-            let newer = views.wait_for(|view| Some(view.config().version) != applied).await;
-            let Ok(version) = newer.map(|view| view.config().version) else { return };
-            applied = Some(version);
+            let newer = views.wait_for(|view| Some(state_of(view)) != applied).await;
+            let Ok(state @ (_, has_joined)) = newer.map(|view| state_of(&view)) else { return };
+            applied = Some(state);
             self.apply().await;
+            self.has_joined.fetch_or(has_joined, Ordering::Relaxed);
             if self.store.count() > FEW_ENTRIES {
                 tokio::time::sleep(APPLY_INTERVAL).await;
             }
@@ -151,6 +134,15 @@ impl Capability for SettingsService {
             () = self.follow() => {}
             () = self.audit.run() => {}
         }
+    }
+
+    fn not_ready_reason(&self) -> Option<String> {
+        let is_pending = !self.has_joined.load(Ordering::Relaxed) && self.store.is_used();
+        is_pending.then(|| "this node has yet to apply the stored settings".into())
+    }
+
+    async fn finish(&self) {
+        self.audit.report_unwritten();
     }
 
     fn call_prefixes(&self) -> &'static [u8] {

@@ -1,6 +1,6 @@
 //! Joins a node's file and the stored settings into the configuration in force.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::Bytes;
 use headwater_access::StoredAccess;
@@ -9,7 +9,16 @@ use headwater_config::{Schema, Tree};
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::catalog::{self, Catalog, Stored};
-use crate::token_key;
+use crate::record::REVISION;
+use crate::{SettingsError, token_key};
+
+/// The node's configuration in force.
+pub trait Configured: Send + Sync {
+    /// Whether a reload would accept `new`.
+    fn check(&self, new: &Tree) -> anyhow::Result<()>;
+    /// Puts [`Store::changes`] in force. May block.
+    fn apply_stored(&self);
+}
 
 /// What a node applies.
 pub struct InForce {
@@ -22,6 +31,7 @@ pub struct InForce {
 pub struct Store {
     cluster: Cluster,
     pub(crate) schemas: &'static [Schema],
+    node: OnceLock<Weak<dyn Configured>>,
     catalog: Mutex<Catalog>,
     /// The value of the token key that is in force.
     token_key: Mutex<Option<Bytes>>,
@@ -33,8 +43,33 @@ impl Store {
             cluster,
             schemas,
             catalog: Catalog::new(file).into(),
+            node: OnceLock::new(),
             token_key: Mutex::default(),
         })
+    }
+
+    /// Only the first call has an effect.
+    pub fn connect(&self, node: Weak<dyn Configured>) {
+        self.node.get_or_init(|| node);
+    }
+
+    pub(crate) fn node(&self) -> Result<Arc<dyn Configured>, SettingsError> {
+        let node = self.node.get().and_then(Weak::upgrade);
+        node.ok_or_else(|| SettingsError::Unavailable("the node is stopping".into()))
+    }
+
+    /// Whether the cluster has ever stored a setting.
+    pub(crate) fn is_used(&self) -> bool {
+        self.cluster.view().borrow().shared(REVISION).is_some()
+    }
+
+    /// Puts all that this node has received in force, before a decision that cannot be taken back.
+    pub fn settle(&self) {
+        if self.is_used()
+            && let Ok(node) = self.node()
+        {
+            node.apply_stored();
+        }
     }
 
     /// As of this node's view.

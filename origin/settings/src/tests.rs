@@ -6,7 +6,7 @@ mod storage;
 mod tokens;
 
 use headwater_access::Secret;
-use headwater_config::{HttpUrl, List, Schema, Traits, section};
+use headwater_config::{Header, HttpUrl, List, Schema, Traits, Tree, section};
 use headwater_context::testing::{OPERATOR, TestNode};
 use serde_json::{Value, json};
 
@@ -19,6 +19,8 @@ section! {
         to: Option<HttpUrl> = None;
         /// Sent to it.
         token: Option<Secret> = None;
+        /// Sent to it too.
+        headers: Vec<Header> = Vec::new();
         /// A reload refuses "refused".
         note: Option<String> = None;
     }
@@ -66,7 +68,7 @@ impl Rig {
         let service = SettingsService::new(&node.context, store, releases.subscribe());
         node.serve(service.clone());
         let rig = Arc::new(Self { node, service, releases, turn: Default::default() });
-        rig.service.connect(Arc::<Self>::downgrade(&rig));
+        rig.service.store.connect(Arc::<Self>::downgrade(&rig));
         rig.apply_stored();
         rig
     }

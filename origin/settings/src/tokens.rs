@@ -63,8 +63,12 @@ async fn create(
         )));
     }
     members.retain(|name, _| !PRIVATE_CLAIMS.contains(&name.as_str()));
-    let series = if claims.is_for_viewer() { Series::ViewerTokens } else { Series::Operations };
-    settings.audit.add(series, settings.audit.entry(call.act(), Some(members))).await;
+    let entry = settings.audit.entry(call.act(), Some(members));
+    match claims.is_for_viewer() {
+        true => settings.audit.add(Series::ViewerTokens, entry).await,
+        // Nobody gets such a token unless an operator can find and revoke it.
+        false => settings.audit.store(entry).await?,
+    }
     let mut warnings = Vec::new();
     if !access.is_protected() && (claims.play.is_some() || claims.publish.is_some()) {
         warnings.push("the cluster ignores tokens to play and publish until it has an access rule, a user or a key");

@@ -28,12 +28,10 @@ const ATTEMPTS_MAX: usize = 5;
 
 #[derive(Serialize, Deserialize)]
 enum Call {
-    Change(Box<Change>),
+    /// With an index of the log that has all changes which were answered before it.
+    Change(Box<Change>, u64),
     /// Whether the origin's own file allows this entry.
-    Check {
-        section: String,
-        values: Values,
-    },
+    Check { section: String, values: Values },
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -50,16 +48,17 @@ impl SettingsService {
         self.require_current_nodes()?;
         // Waits out an election, and fails before the queue if there is no quorum.
         cluster.linearizable().await?;
+        let read_index = cluster.view().borrow().index();
         let done = {
             // Local changes take a slot too, so that a forwarded one waits behind few of them.
             let _slot = self.forwards.acquire().await;
             match cluster.leader().filter(|leader| *leader != cluster.node()) {
                 Some(leader) => {
-                    let done = self.call(leader, &Call::Change(change.into())).await?;
+                    let done = self.call(leader, &Call::Change(change.into(), read_index)).await?;
                     self.catch_up().await;
                     done
                 }
-                None => self.commit(&change).await?,
+                None => self.commit(&change, read_index).await?,
             }
         };
         if self.store.count() <= FEW_ENTRIES {
@@ -84,7 +83,7 @@ impl SettingsService {
 
     pub(crate) async fn answer_origin(&self, sealed: &[u8]) -> Vec<u8> {
         let outcome = match unseal(&self.context.cluster, sealed) {
-            Some(Call::Change(change)) => self.commit(&change).await,
+            Some(Call::Change(change, read_index)) => self.commit(&change, read_index).await,
             Some(Call::Check { section, values }) => {
                 check_as_in_file((&self.store.file(), self.store.schemas), &section, &values)
                     .map(|_| Done::default())
@@ -98,13 +97,15 @@ impl SettingsService {
     }
 
     /// The entry and its line in the audit log are one command.
-    async fn commit(&self, change: &Change) -> Outcome {
+    async fn commit(&self, change: &Change, read_index: u64) -> Outcome {
         let (cluster, _turn) = (&self.context.cluster, self.turn.lock().await);
         if !cluster.require_current_origins().await {
             return Err(SettingsError::OlderNode("an origin is down, or".into()));
         }
-        for _ in 0..ATTEMPTS_MAX {
-            cluster.linearizable().await?;
+        for attempt in 0..ATTEMPTS_MAX {
+            if attempt > 0 || cluster.view().borrow().index() < read_index {
+                cluster.linearizable().await?;
+            }
             let (view, mut plan) = self.plan(change)?;
             if !plan.writes.is_empty() {
                 self.check_at_other_origins(&plan).await?;
@@ -127,7 +128,7 @@ impl SettingsService {
     }
 
     fn plan(&self, change: &Change) -> Result<(Arc<View>, Plan), SettingsError> {
-        let (node, file) = (self.node()?, self.store.file());
+        let (node, file) = (self.store.node()?, self.store.file());
         let is_checked_at_reload =
             list_named(&file, &change.section)?.traits().is_checked_at_reload;
         if is_checked_at_reload {

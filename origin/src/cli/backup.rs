@@ -127,7 +127,7 @@ fn describe(Contents { about, rooms, .. }: &Contents) -> String {
     let heads = rooms.heads();
     let entries: u64 = heads.iter().map(|(_, head)| head.seq).sum();
     format!(
-        "the cluster {} as of {}; rooms: {}, log entries: {entries}",
+        "the cluster {} as of {}, with its settings and keys; rooms: {}, log entries: {entries}",
         about.cluster,
         about.time,
         heads.len()

@@ -4,7 +4,7 @@ import fs from 'node:fs';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { publishRtmp } from '../lib/encoders.mjs';
-import { ports, startCluster, startNode } from '../lib/node.mjs';
+import { ports, startNode } from '../lib/node.mjs';
 import { must } from '../lib/operator.mjs';
 import { STRICT, countOr } from '../lib/options.mjs';
 import { download, downloadText, scratchFolder } from '../lib/services.mjs';
@@ -31,16 +31,27 @@ async function timed(work) {
   return Math.round((performance.now() - start) * 100) / 100;
 }
 
-async function start(t, name) {
+/** The first origin stores `count` entries, and then two more origins and a relay join it. */
+async function start(t, name, count) {
   const env = { HEADWATER_RECORDING__FOLDERS: folder };
-  const nodes = await startCluster(name, 3, { env });
-  nodes.push(await startNode(`${name}-relay`, { env, join: nodes[0], relay: true }));
+  const nodes = [await startNode(name, { env })];
+  t.after(() => Promise.all(nodes.map((node) => node.kill())));
+  const storingMs = await timed(async () => {
+    for (let number = 0; number < count; number += 1) {
+      const [section, entry] = ENTRIES[number % ENTRIES.length](`cam/${number}`);
+      await must(nodes[0], null, `PUT settings/${section}/cam-${number}`, entry);
+      if (number % 1000 === 999) console.log(`${number + 1} entries`);
+    }
+  });
+  for (const relay of [false, false, true]) {
+    nodes.push(await startNode(`${name}-${nodes.length}`, { env, join: nodes[0], relay }));
+  }
   const api = (request, body) => must(nodes[1], null, request, body);
   await api('PUT settings/auth.rules/live', { streams: STREAM, play: 'token', publish: 'anyone', order: 1 });
   const { token } = await api('POST tokens', { play: STREAM, expires_in: '1d' });
   const encoder = publishRtmp(`${name}-encoder`, nodes[1], STREAM, { size: '160x90', gop: 15 });
-  t.after(() => Promise.all([encoder, ...nodes].map((one) => one.kill())));
-  return { nodes, api, token, starts: [], changes: [] };
+  t.after(() => encoder.kill());
+  return { nodes, api, token, storingMs, starts: [], changes: [] };
 }
 
 /** What a player asks for before its first media. */
@@ -61,16 +72,11 @@ const megabytes = ({ program }) =>
   Math.round(fs.readFileSync(`/proc/${program.child.pid}/status`, 'utf8').match(/RssAnon:\s*(\d+)/)[1] / 1024);
 
 test(`${COUNT} entries slow neither a viewer's start nor a change`, async (t) => {
-  const clusters = [await start(t, 'settings-few'), await start(t, 'settings-many')];
-  const storing = await timed(async () => {
-    for (let number = 0; number < COUNT; number += 1) {
-      const [section, entry] = ENTRIES[number % ENTRIES.length](`cam/${number}`);
-      await clusters[1].api(`PUT settings/${section}/cam-${number}`, entry);
-      if (number % 1000 === 999) console.log(`${number + 1} entries`);
-    }
-  });
+  const full = await start(t, 'settings-many', COUNT);
+  const clusters = [await start(t, 'settings-few', 0), full];
   for (const cluster of clusters) await until('it plays', () => timed(() => startViewer(cluster)));
-  await sleep(2000);
+  // Both playlists reach their full length.
+  await sleep(12_000);
   for (let round = 0; round < 500; round += 1) {
     for (const cluster of clusters) cluster.starts.push(await timed(() => startViewer(cluster)));
   }
@@ -84,8 +90,8 @@ test(`${COUNT} entries slow neither a viewer's start nor a change`, async (t) =>
     longestChangeMs: Math.max(...changes),
     megabytes: nodes.map(megabytes),
   }));
-  report('settings', { few, many, storedPerSecond: Math.round((COUNT * 1000) / storing) });
-  const { sections } = await clusters[1].api('GET settings');
+  report('settings', { few, many, storedPerSecond: Math.round((COUNT * 1000) / full.storingMs) });
+  const { sections } = await full.api('GET settings');
   assert.equal(
     sections.reduce((sum, { entries }) => sum + entries, 0),
     COUNT + 1,

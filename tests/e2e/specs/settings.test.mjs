@@ -37,7 +37,6 @@ before(async () => {
   const options = { env: ENV, join: origins[0], relay: true, args: ['--name', 'edge'] };
   running.push((relay = await startNode('settings-relay', options)));
   running.push((target = await startNode('settings-target', { env: { HEADWATER_INGEST__POLICY: 'replace' } })));
-  cli(`settings set auth.rules locked streams=** order=100 --api ${origins[0].url}`);
   admin = (await must(origins[0], null, 'POST tokens', { admin: true, sub: 'shop', expires_in: 3600 })).token;
 });
 after(() => Promise.all(running.map((one) => one.kill())));

@@ -34,7 +34,7 @@ const INTERVAL: Duration = Duration::from_millis(250);
 /// Maximum delay of an answer while its entry is written.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Attempts of a write that races with other origins.
-const ATTEMPTS_MAX: usize = 10;
+const ATTEMPTS_MAX: usize = 50;
 /// Of a path and of a subject.
 const TEXT_BYTES_MAX: usize = 512;
 
@@ -114,6 +114,23 @@ impl AuditLog {
         self.has_queued.notify_one();
         if series == Series::Operations {
             self.write_now().await;
+        }
+    }
+
+    /// Writes an entry of an operation that must not happen without it.
+    pub(crate) async fn store(&self, entry: AuditEntry) -> Result<(), SettingsError> {
+        // Without a quorum, callers fail side by side, not in turn.
+        self.context.cluster.linearizable().await?;
+        let _turn = self.writing.lock().await;
+        self.commit(Series::Operations, std::slice::from_ref(&entry)).await?;
+        entry.log();
+        Ok(())
+    }
+
+    pub(crate) fn report_unwritten(&self) {
+        let entries: usize = self.queues.iter().map(|queue| queue.lock().len()).sum();
+        if entries > 0 {
+            tracing::warn!(entries, "the node stops with audit entries that are only in this log");
         }
     }
 

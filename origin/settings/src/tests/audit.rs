@@ -1,3 +1,5 @@
+//! What the audit log keeps, also when the cluster refuses it.
+
 use headwater_access::signing::random_text;
 use headwater_cluster::state::POLICIES_MAX;
 use headwater_http::api::Act;

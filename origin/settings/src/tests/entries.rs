@@ -1,3 +1,5 @@
+//! Storing, changing and refusing entries.
+
 use futures_util::future::join_all;
 use headwater_context::testing::STRANGER;
 
@@ -165,4 +167,27 @@ async fn a_reloaded_file_wins_over_a_stored_entry_and_a_refused_one_changes_noth
             .unwrap()
             .contains("already a user")
     );
+}
+
+#[tokio::test]
+async fn a_patch_of_one_named_item_keeps_the_others() {
+    let (rig, patch) = (Rig::start("").await, "PATCH settings/targets/a");
+    let headers = || {
+        headwater_config::json::whole(&rig.node.context.config().list::<Target>()[0])["headers"]
+            .clone()
+    };
+    rig.ok("PUT settings/targets/a", json!({ "headers": { "a": "1", "b": "2", "c": "3" } })).await;
+    rig.ok(patch, json!({ "headers": { "B": "4", "c": null } })).await;
+    assert_eq!(headers(), json!(["a: 1", "b: 4"]));
+    rig.ok(patch, json!({ "headers": ["b: <hidden>", "d: 5"] })).await;
+    assert_eq!(headers(), json!(["b: 4", "d: 5"]));
+    rig.refuses(patch, json!({ "headers": { "endpoint": "elsewhere" } }), (422, "same address"))
+        .await;
+    rig.refuses(patch, json!({ "headers": { "file": "Cargo.toml" } }), (422, "no variable")).await;
+    rig.refuses(
+        patch,
+        json!({ "to": "https://b.test", "headers": { "d": "6" } }),
+        (422, "give it again"),
+    )
+    .await;
 }

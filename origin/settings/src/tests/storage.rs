@@ -1,3 +1,5 @@
+//! Pages that are large, full or damaged.
+
 use headwater_cluster::state::{POLICIES_MAX, POLICY_BYTES_MAX};
 
 use super::*;
@@ -62,7 +64,16 @@ async fn a_change_among_ten_thousand_comes_into_force() {
         .wait_for(|tree| tree.target_latency(&stream) == Some(Duration::from_secs(2)))
         .await
         .unwrap();
-    assert_eq!(rig.get("settings/play.rules?limit=1").await["total"], 10_000);
+    rig.ok("DELETE settings/play.rules/7777", json!({})).await;
+    rig.service.store.settle();
+    assert_eq!(rig.node.context.target_latency(&stream), None);
+    let starting = SettingsService::new(
+        &rig.node.context,
+        rig.service.store.clone(),
+        rig.releases.subscribe(),
+    );
+    assert!(starting.not_ready_reason().is_some() && rig.service.not_ready_reason().is_none());
+    assert_eq!(rig.get("settings/play.rules?limit=1").await["total"], 9_999);
 }
 
 #[tokio::test]

@@ -1,3 +1,5 @@
+//! Signing tokens.
+
 use headwater_context::testing::STRANGER;
 
 use super::*;
@@ -50,11 +52,13 @@ async fn claims_that_would_not_work_are_refused() {
 }
 
 #[tokio::test]
-async fn rotating_mends_an_unreadable_key_and_signing_needs_no_cluster() {
+async fn rotating_mends_an_unreadable_key_and_only_a_viewers_token_needs_no_cluster() {
     let (rig, claims) = (Rig::start("").await, json!({ "play": "a", "expires_in": 60 }));
     rig.overwrite(token_key::NAME, b"?").await;
     rig.refuses("POST tokens", claims.clone(), (503, "cannot be read")).await;
     rig.ok("POST token-key/rotate", json!({})).await;
     rig.node.context.cluster.shutdown().await;
     rig.ok("POST tokens", claims).await;
+    rig.refuses("POST tokens", json!({ "admin": true, "expires_in": 9 }), (503, "shutting down"))
+        .await;
 }
