@@ -17,6 +17,7 @@ const ENV = {
   // A busy machine must not cause an election in the middle of a change.
   HEADWATER_CLUSTER__ELECTION_MIN: '1500ms',
   HEADWATER_CLUSTER__ELECTION_MAX: '2s',
+  HEADWATER_CLUSTER__PROPOSE_WITHIN: '3s',
 };
 const SECRET = 'hush-0123456789-0123456789-0123456789';
 const ANY_SECRET = /hush|s3#cret/;

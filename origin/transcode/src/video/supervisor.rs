@@ -153,10 +153,7 @@ impl Supervisor {
         // Smallest first, in case of a limit.
         for (rung, plan) in planned.into_iter().rev() {
             let request = requests.iter().find(|request| request.name == plan.name);
-            let is_in = |rungs: &[Rung]| rungs.iter().any(|other| other.lines() == rung.lines());
-            let is_withdrawn = is_in(&self.earlier_rungs) && !is_in(&self.ladder.rungs);
-            let is_wanted =
-                request.is_some() || (self.ladder.always && plan.is_listed && !is_withdrawn);
+            let is_wanted = request.is_some() || (self.ladder.always && plan.is_listed);
             if let Some(running) = self.running.get(&plan.name) {
                 running.control.is_idle.store(!is_wanted, Ordering::Relaxed);
             } else if is_wanted && plan.problem.is_none() {
@@ -205,6 +202,9 @@ impl Supervisor {
         all.dedup_by_key(|rung| rung.lines());
         let plan = |rung: Rung| {
             let mut plan = rung.plan(source, first_version)?;
+            // New viewers would keep a size running that has left the ladder.
+            let is_in = |rungs: &[Rung]| rungs.iter().any(|other| other.lines() == rung.lines());
+            plan.is_listed &= is_in(&self.ladder.rungs) || !is_in(&self.earlier_rungs);
             let problem =
                 self.problems.get(&plan.name).filter(|it| now < it.until).map(|it| it.problem);
             let is_full = self.transcoder.permits.available_permits() == 0
