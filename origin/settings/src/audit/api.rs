@@ -9,7 +9,7 @@ use http::Method;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::{AuditEntry, pages};
+use super::{AuditEntry, Series, pages};
 use crate::SettingsService;
 
 const LIMIT_DEFAULT: usize = 100;
@@ -88,7 +88,7 @@ async fn list(settings: Arc<SettingsService>, call: Call) -> Result<Json<AuditLi
         subject: text(&SUBJECT)?,
         search: text(&SEARCH)?.map(|text| text.to_lowercase()),
     };
-    tokio::join!(settings.audit.write_now(), settings.catch_up());
+    tokio::join!(settings.audit.write_now(&Series::ALL), settings.catch_up());
     let page = move || {
         let cluster = &settings.context.cluster;
         let view = cluster.view().borrow().clone();

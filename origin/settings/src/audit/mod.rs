@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join_all};
 use headwater_access::log_limit::LogLimit;
 use headwater_cluster::cluster::ProposeError;
 use headwater_cluster::command::Role;
@@ -18,6 +18,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::sync::Notify;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::api::add;
 pub(crate) use self::pages::{Series, append};
@@ -26,7 +28,7 @@ use crate::SettingsError;
 /// Starts the call with which a relay hands its entries to an origin.
 pub(crate) const CALL_PREFIX: u8 = b'A';
 /// Entries of one series that wait for a quorum.
-const QUEUED_MAX: usize = 10_000;
+pub(crate) const QUEUED_MAX: usize = 10_000;
 /// With the largest entries, still within a message between nodes.
 const BATCH_MAX: usize = 64;
 /// Routine entries are collected for this long, and a failed write is repeated after it.
@@ -60,13 +62,18 @@ impl AuditEntry {
     }
 }
 
+/// The token is cancelled once the entry is written.
+type Queued = (AuditEntry, CancellationToken);
+
 pub(crate) struct AuditLog {
     context: Arc<Context>,
     /// The time of this node's newest entry, in microseconds.
     newest: Mutex<i64>,
     /// By series.
-    queues: [Mutex<VecDeque<AuditEntry>>; Series::ALL.len()],
+    queues: [Mutex<VecDeque<Queued>>; Series::ALL.len()],
     has_queued: Notify,
+    /// An answer waits for a queued entry.
+    is_awaited: Notify,
     writing: tokio::sync::Mutex<()>,
 }
 
@@ -80,8 +87,15 @@ impl Auditor for AuditLog {
 
 impl AuditLog {
     pub(crate) fn new(context: &Arc<Context>) -> Arc<Self> {
-        let (newest, queues, has_queued, writing) = Default::default();
-        Arc::new(Self { context: Arc::clone(context), newest, queues, has_queued, writing })
+        let (newest, queues, has_queued, is_awaited, writing) = Default::default();
+        Arc::new(Self {
+            context: Arc::clone(context),
+            newest,
+            queues,
+            has_queued,
+            is_awaited,
+            writing,
+        })
     }
 
     pub(crate) fn entry(&self, mut act: Act, details: Option<impl Serialize>) -> AuditEntry {
@@ -100,7 +114,7 @@ impl AuditLog {
         }
     }
 
-    fn queue(&self, series: Series) -> &Mutex<VecDeque<AuditEntry>> {
+    fn queue(&self, series: Series) -> &Mutex<VecDeque<Queued>> {
         &self.queues[series as usize]
     }
 
@@ -108,12 +122,12 @@ impl AuditLog {
     pub(crate) async fn add(&self, series: Series, entry: AuditEntry) {
         entry.log();
         match &mut *self.queue(series).lock() {
-            queue if queue.len() < QUEUED_MAX => queue.push_back(entry),
-            _ => metrics::counter!("headwater_audit_dropped_total").increment(1),
+            queue if queue.len() < QUEUED_MAX => queue.push_back((entry, CancellationToken::new())),
+            _ => return metrics::counter!("headwater_audit_dropped_total").increment(1),
         }
         self.has_queued.notify_one();
         if series == Series::Operations {
-            self.write_now().await;
+            self.write_now(&[series]).await;
         }
     }
 
@@ -134,10 +148,17 @@ impl AuditLog {
         }
     }
 
-    /// What is not written in time stays queued.
-    async fn write_now(&self) {
-        if !matches!(tokio::time::timeout(WRITE_TIMEOUT, self.write_queued()).await, Ok(Ok(()))) {
-            self.has_queued.notify_one();
+    /// Waits for what is queued now. What is not written in time stays queued.
+    async fn write_now(&self, series: &[Series]) {
+        let mut newest = Vec::new();
+        for series in series {
+            if let Some((_, written)) = self.queue(*series).lock().back() {
+                newest.push(written.clone().cancelled_owned());
+                self.is_awaited.notify_one();
+            }
+        }
+        if timeout(WRITE_TIMEOUT, join_all(newest)).await.is_err() {
+            tracing::debug!("answering before the audit entries are written");
         }
     }
 
@@ -146,29 +167,41 @@ impl AuditLog {
         static FAILURES: LogLimit = LogLimit::new();
         loop {
             self.has_queued.notified().await;
-            self.context.closing.run_until_cancelled(tokio::time::sleep(INTERVAL)).await;
+            tokio::select! {
+                () = sleep(INTERVAL) => {}
+                () = self.is_awaited.notified() => {}
+                () = self.context.closing.cancelled() => {}
+            }
             while let Err(error) = self.write_queued().await {
                 if FAILURES.may_log() {
                     tracing::warn!(%error, "entries of the audit log wait for the cluster");
                 }
-                tokio::time::sleep(INTERVAL).await;
+                sleep(INTERVAL).await;
             }
         }
     }
 
     /// A batch may be written twice; readers skip a repeated id.
-    async fn write_queued(&self) -> Result<(), SettingsError> {
+    pub(crate) async fn write_queued(&self) -> Result<(), SettingsError> {
         let _turn = self.writing.lock().await;
         for series in Series::ALL {
             let mut left = self.queue(series).lock().len();
             while left > 0 {
-                let batch: Vec<_> =
-                    self.queue(series).lock().iter().take(BATCH_MAX).cloned().collect();
+                let batch: Vec<_> = self
+                    .queue(series)
+                    .lock()
+                    .iter()
+                    .take(BATCH_MAX)
+                    .map(|(entry, _)| entry.clone())
+                    .collect();
                 match self.context.cluster.role() {
                     Role::Origin => self.commit(series, &batch).await?,
                     Role::Relay => self.hand_over(series, &batch).await?,
                 }
-                self.queue(series).lock().drain(..batch.len());
+                self.queue(series)
+                    .lock()
+                    .drain(..batch.len())
+                    .for_each(|(_, written)| written.cancel());
                 left = left.saturating_sub(batch.len());
             }
         }

@@ -5,7 +5,7 @@ use headwater_cluster::state::POLICIES_MAX;
 use headwater_http::api::Act;
 
 use super::*;
-use crate::audit::Series;
+use crate::audit::{QUEUED_MAX, Series};
 
 async fn add(rig: &Rig, series: Series, operation: &str, bytes: usize) {
     let (method, path) = Default::default();
@@ -46,6 +46,34 @@ async fn an_entry_waits_while_the_cluster_refuses_it() {
     cluster.change_shared("other/0", |_| None).await.unwrap();
     cluster.view().wait_for(|view| view.shared("audit/operations/0").is_some()).await.unwrap();
     assert_eq!(column(&rig.get("audit").await, "operation"), ["drain"]);
+}
+
+#[tokio::test]
+async fn a_full_queue_drops_only_the_newest_entries_of_its_own_series() {
+    let rig = Rig::start("").await;
+    // Nothing is written meanwhile, since this task does not yield.
+    for number in 0..=QUEUED_MAX {
+        add(&rig, Series::ViewerTokens, &number.to_string(), 0).await;
+    }
+    add(&rig, Series::Routine, "bid", 0).await;
+    rig.service.audit.write_queued().await.unwrap();
+    let newest = column(&rig.get("audit?limit=2").await, "operation");
+    assert_eq!(newest, ["bid", &(QUEUED_MAX - 1).to_string()]);
+}
+
+#[tokio::test]
+async fn operations_at_the_same_time_share_their_writes() {
+    let rig = Rig::start("").await;
+    let index = || rig.node.context.cluster.view().borrow().index();
+    let before = index();
+    let operator = async |_| {
+        for _ in 0..5 {
+            add(&rig, Series::Operations, "drain", 0).await;
+        }
+    };
+    futures_util::future::join_all((0..20).map(operator)).await;
+    rig.node.until("GET /api/v1/audit?limit=200", |log| column(log, "id").len() == 100).await;
+    assert!(index() - before < 20, "{} writes", index() - before);
 }
 
 #[tokio::test]
