@@ -20,6 +20,8 @@ use crate::writer::Done;
 use crate::{SettingsError, SettingsService};
 
 const ID_BYTES_MAX: usize = 128;
+/// What [`is_id`] checks, for users.
+pub const ID_RULE: &str = "an id has up to 128 letters, digits and ._~@- (no slash)";
 
 const SECTION: Parameter<String> =
     Parameter::new("section", "A list section of the configuration, such as `pull`");
@@ -221,17 +223,16 @@ async fn change<B>(
     Ok(Box::pin(settings.change(change)).await?)
 }
 
-fn check_id(settings: &SettingsService, section: &str, id: &str) -> Result<(), Problem> {
+/// Whether an entry may have this id.
+pub fn is_id(text: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._~@-".contains(&byte);
+    text.len() <= ID_BYTES_MAX && text.bytes().all(is_allowed) && !["", ".", ".."].contains(&text)
+}
+
+fn check_id(settings: &SettingsService, section: &str, id: &str) -> Result<(), Problem> {
     // An encoded slash in the id has become part of the section.
-    if id.len() > ID_BYTES_MAX
-        || !id.bytes().all(is_allowed)
-        || [".", ".."].contains(&id)
-        || section.contains('/')
-    {
-        return Err(errors::invalid(format!(
-            "an id has up to {ID_BYTES_MAX} letters, digits and ._~@- (no slash)"
-        )));
+    if !is_id(id) || section.contains('/') {
+        return Err(errors::invalid(ID_RULE));
     }
     let catalog = settings.store.catalog();
     let list = list_named(&catalog.file, section)?;

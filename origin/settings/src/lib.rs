@@ -32,6 +32,7 @@ use headwater_context::{Capability, Context};
 use headwater_http::api::Api;
 use tokio::sync::{Mutex, Semaphore, watch};
 
+pub use self::api::{ID_RULE, is_id};
 use self::audit::AuditLog;
 use self::error::SettingsError;
 pub use self::metric_help::METRICS;

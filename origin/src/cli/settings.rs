@@ -6,6 +6,7 @@ use anyhow::Context as _;
 use clap::Subcommand;
 use headwater_config::HIDDEN;
 use headwater_config::json::Values;
+use headwater_settings::{ID_RULE, is_id};
 use http::Method;
 use http::header::{IF_MATCH, IF_NONE_MATCH};
 use serde_json::Value;
@@ -61,9 +62,7 @@ pub(super) enum SettingsCommand {
 }
 
 fn id(text: &str) -> Result<String, &'static str> {
-    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._~@-".contains(&byte);
-    let is_valid = !text.is_empty() && text.bytes().all(is_allowed);
-    is_valid.then(|| text.to_owned()).ok_or("an id has letters, digits and ._~@- (no slash)")
+    is_id(text).then(|| text.to_owned()).ok_or(ID_RULE)
 }
 
 pub(super) fn run(command: SettingsCommand) -> anyhow::Result<()> {
