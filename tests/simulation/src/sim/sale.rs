@@ -159,8 +159,10 @@ impl Saleroom {
         }
         faults.end(self).await?;
         let deadline = Instant::now() + SETTLE_TIMEOUT;
+        // An audit verifies every log, and with a planted bug it fails until the deadline.
+        let steps_per_audit = if self.bug.is_some() { 200 } else { 10 };
         loop {
-            for _ in 0..10 {
+            for _ in 0..steps_per_audit {
                 self.step().await?;
             }
             let audit = match work.iter().all(|task| task.is_finished()) {
