@@ -1,0 +1,148 @@
+// Stored settings, tokens and the audit log while nodes freeze and die, on three origins and a relay.
+import assert from 'node:assert/strict';
+import fs from 'node:fs';
+import { after, afterEach, before, test } from 'node:test';
+import { startCluster, startNode } from '../lib/node.mjs';
+import { call, must } from '../lib/operator.mjs';
+import { Program } from '../lib/processes.mjs';
+import { scratchFolder, serve } from '../lib/services.mjs';
+import { until } from '../lib/wait.mjs';
+
+const folder = scratchFolder();
+const FILE = `${folder}/headwater.toml`;
+const ENV = {
+  RUST_LOG: 'info,headwater_record::recordings=debug',
+  // A busy machine must not cause an election in the middle of a change.
+  HEADWATER_CLUSTER__ELECTION_MIN: '1500ms',
+  HEADWATER_CLUSTER__ELECTION_MAX: '2s',
+  HEADWATER_CLUSTER__PROPOSE_WITHIN: '3s',
+  // A frozen node is still asked.
+  HEADWATER_CLUSTER__SUSPECT_AFTER: '5s',
+};
+const running = [];
+let origins, relay;
+
+const api = (node, request, body) => must(node, null, request, body);
+const signal = (name, nodes) => nodes.forEach(({ program }) => program.child.kill(name));
+const freeze = (...nodes) => signal('SIGSTOP', nodes);
+const hasLogged = ({ program }, words) => fs.readFileSync(program.logPath, 'utf8').includes(words);
+const audit = async (node, query) => (await api(node, `GET audit?limit=1000&${query}`)).entries;
+
+/** Lets all nodes run, and returns the origins once they have recovered, their leader first. */
+function thaw() {
+  signal('SIGCONT', [...origins, relay]);
+  return until(
+    'the cluster is whole',
+    async () => {
+      for (const node of origins)
+        await api(node, 'PUT settings/captions/probe', { streams: node.name, languages: 'de' });
+      const { nodes } = await api(origins[0], 'GET cluster');
+      assert.ok(nodes.every(({ state }) => state === 'up'));
+      const { name } = nodes.find(({ leader }) => leader);
+      return origins.toSorted((one, other) => (other.name === name) - (one.name === name));
+    },
+    60_000,
+  );
+}
+
+function ffmpeg(name, words) {
+  running.push(new Program(`outages-${name}`, 'ffmpeg', `-nostdin ${words}`.split(' ')));
+  return running.at(-1);
+}
+
+async function publish(t, node, stream) {
+  const video = '-re -f lavfi -i testsrc2=size=160x90:rate=10 -c:v libx264 -preset ultrafast -g 10';
+  const encoder = ffmpeg(stream.replace('/', '-'), `${video} -f flv rtmp://127.0.0.1:${node.ports.rtmp}/${stream}`);
+  t.after(() => encoder.kill());
+  await node.live(stream);
+}
+
+before(async () => {
+  fs.writeFileSync(FILE, `[[record]]\nstreams = "live/recorded"\nto = "${folder}/recordings"`);
+  running.push(...(origins = await startCluster('outages', 3, { env: ENV, args: ['--config', FILE] })));
+  const options = { env: ENV, join: origins[0], relay: true, args: ['--name', 'edge'] };
+  running.push((relay = await startNode('outages-relay', options)));
+});
+afterEach(() => signal('SIGCONT', [...origins, relay]));
+after(() => Promise.all(running.map((one) => one.kill())));
+
+test('a change and a new token key do not wait for frozen nodes, which get them later', async () => {
+  const [leader, , frozen] = await thaw();
+  const sign = async () => (await api(leader, 'POST tokens', { admin: true, expires_in: '1h' })).token;
+  const old = await sign();
+  freeze(frozen, relay);
+  const [{ etag }] = await Promise.all([
+    api(leader, 'PUT settings/captions/missed', { streams: 'missed', languages: 'fr' }),
+    api(leader, 'POST token-key/rotate'),
+  ]);
+  const token = await sign();
+  await thaw();
+  assert.equal((await api(frozen, 'GET settings/captions/missed')).etag, etag);
+  for (const node of [frozen, relay]) {
+    await until('it has the new key', () => must(node, token, 'GET streams'));
+    assert.equal((await call(node, old, 'GET streams')).status, 401);
+  }
+});
+
+test('changes on their way to a leader that dies are stored with their audit entries, or not at all', async () => {
+  const [leader, asked, frozen] = await thaw();
+  // The leader waits for this origin's check of each change, so the other changes queue up at it.
+  freeze(frozen);
+  const ids = ['a', 'b', 'c', 'd'];
+  const put = (id) => call(asked, null, `PUT settings/renditions/${id}`, { streams: id, ladder: '144p' });
+  const requests = ids.map(put);
+  const confirmed = await Promise.race(requests);
+  assert.equal(confirmed.status, 201);
+  await leader.program.kill();
+  const unconfirmed = (await Promise.all(requests)).filter(({ status }) => status !== 201);
+  assert.ok(unconfirmed.length > 0);
+  for (const { status, json } of unconfirmed) assert.match(`${status} ${json.detail}`, /^503 .*read the entry/);
+
+  await leader.restart();
+  await thaw();
+  const logged = async () => (await audit(asked, 'search=renditions')).map(({ details }) => details.id).sort();
+  const stored = (await api(asked, 'GET settings/renditions')).entries.map(({ id }) => id).sort();
+  assert.ok(stored.includes(confirmed.json.id));
+  assert.deepEqual(await logged(), stored);
+  for (const id of ids) assert.equal((await put(id)).status, stored.includes(id) ? 200 : 201);
+  assert.deepEqual(await logged(), ids);
+});
+
+test('a recording whose section is removed without a majority is finished once there is one', async (t) => {
+  const [owner, ...others] = await thaw();
+  await publish(t, owner, 'live/recorded');
+  const states = async () => (await api(others[0], 'GET recordings')).recordings.map(({ state }) => state).join();
+  await until('it is recorded', async () => (await states()) === 'recording');
+  freeze(...others);
+  fs.writeFileSync(FILE, '');
+  signal('SIGHUP', [owner]);
+  await until('the write fails', () => hasLogged(owner, 'cannot begin or end a recording yet'));
+  assert.ok(!hasLogged(owner, 'a recording is finished'));
+  await thaw();
+  await until(
+    'it is finished',
+    async () => hasLogged(owner, 'a recording is finished') && (await states()) === 'finished',
+  );
+});
+
+test('a relay keeps its audit entries and webhook events until an origin is back', async (t) => {
+  const [origin] = await thaw();
+  const hook = await serve(() => ({}));
+  t.after(hook.stop);
+  await api(origin, 'PUT settings/webhooks/shop', { url: hook.url, events: ['session.started', 'session.ended'] });
+  await publish(t, origin, 'live/watched');
+  ffmpeg('viewer', `-i srt://127.0.0.1:${relay.ports.srt}?streamid=read:live/watched -c copy -f null -`);
+  const heard = (name) =>
+    hook.requests
+      .map(({ body }) => JSON.parse(body))
+      .find(({ event, session }) => event === name && session.protocol === 'srt');
+  const { session } = await until('the viewer plays', () => heard('session.started'));
+
+  await Promise.all(origins.map(({ program }) => program.kill()));
+  await api(relay, `DELETE sessions/${session.id}`);
+  await until('the hand-over fails', () => hasLogged(relay, 'entries of the audit log wait'));
+  await Promise.all(origins.map((node) => node.restart()));
+  assert.equal((await until('the webhook hears of it', () => heard('session.ended'), 60_000)).session.id, session.id);
+  const kicks = async () => (await audit(origin, 'operation=endSession')).map(({ node }) => node).join();
+  await until('it is in the audit log', async () => (await kicks()) === 'edge');
+});
