@@ -5,6 +5,7 @@ use toml::Spanned;
 use toml::de::DeValue;
 
 use crate::secrets::{NAMED_LISTS, Secrets};
+use crate::value::OR_NONE;
 use crate::{Input, Section, key};
 
 /// A section's keys with their values.
@@ -51,7 +52,7 @@ fn set(section: &mut dyn Section, key: &str, json: &Json) -> Result<Option<&'sta
         }
     };
     key::set(vec![section], &[], (key, Input::Toml(&value)), &mut Secrets::default())
-        .map_err(|error| error.to_string())
+        .map_err(|error| error.to_string().replacen(OR_NONE, "", 1))
 }
 
 fn text(value: &Json) -> Result<String, &'static str> {

@@ -12,6 +12,9 @@ use tracing_subscriber::filter::{LevelFilter, Targets};
 
 use crate::units;
 
+/// Ends the description of a value that may be missing. A file has no `null`.
+pub(crate) const OR_NONE: &str = ", or \"\" for none";
+
 /// An unparsed value.
 #[derive(Clone, Copy)]
 pub enum Input<'a> {
@@ -190,7 +193,7 @@ impl Value for SocketAddr {
 impl<T: Value> Value for Option<T> {
     const SECRET: bool = T::SECRET;
     fn allowed() -> String {
-        format!("{}, or \"\" for none", T::allowed())
+        format!("{}{OR_NONE}", T::allowed())
     }
     fn read(input: Input<'_>) -> Option<Self> {
         match input.text()? {
@@ -367,7 +370,7 @@ impl std::fmt::Debug for Passphrase {
 impl Value for Passphrase {
     const SECRET: bool = true;
     fn allowed() -> String {
-        "10 to 79 characters, or \"\" for none".into()
+        format!("10 to 79 characters{OR_NONE}")
     }
     fn read(input: Input<'_>) -> Option<Self> {
         match input.text()? {

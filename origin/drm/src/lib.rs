@@ -76,7 +76,8 @@ impl Capability for DrmService {
             let terms = |config| section_for(config, stream).map(Terms::of);
             anyhow::ensure!(
                 terms(&old) == terms(new),
-                "[[drm]] cannot change for {stream} while it is live: end the stream first"
+                "[[drm]] cannot change for {stream} while it is live: end the stream first. To stop a \
+                 camera, turn it off (enabled = false)"
             );
         }
         Ok(())

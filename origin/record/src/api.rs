@@ -183,7 +183,14 @@ async fn command(
     if view.stream(&stream).and_then(|record| record.owner()).is_none() {
         return Err(errors::no_such_stream(&stream));
     }
-    if command == Command::Start && recordings.archives.rule(&stream).is_none() {
+    let rule = recordings.archives.rule(&stream);
+    if command == Command::Start && rule.as_ref().is_some_and(|rule| !rule.enabled) {
+        return Err(conflict(
+            "no-storage",
+            "the stream's [[record]] is turned off: set enabled = true",
+        ));
+    }
+    if command == Command::Start && rule.is_none() {
         let detail = "no [[record]] of this node matches the stream: add one, with automatic = \
                       false if only the API starts it";
         return Err(conflict("no-storage", detail));

@@ -26,6 +26,9 @@ section! {
         keep: Duration = Duration::ZERO;
         /// Whether a recording starts with its stream. Otherwise the API starts it.
         automatic: bool = true;
+        /// With false, these streams are not recorded. Their recordings can still be played, and
+        /// `keep` still applies.
+        enabled: bool = true;
     }
 }
 

@@ -49,6 +49,8 @@ section! {
         token: Option<Secret> = None;
         /// The SHA-256 of the one certificate to trust, for a server whose own is self-signed.
         fingerprint: Option<String> = None;
+        /// With false, the source is disconnected and keeps its settings.
+        enabled: bool = true;
     }
 }
 
@@ -65,6 +67,8 @@ section! {
         token: Option<Secret> = None;
         /// The SHA-256 of the one certificate to trust, for a server whose own is self-signed.
         fingerprint: Option<String> = None;
+        /// With false, the target is disconnected and keeps its settings.
+        enabled: bool = true;
     }
 }
 
@@ -91,7 +95,12 @@ impl List for Pull {
     }
 
     fn for_relays(&self) -> Option<Self> {
-        Some(Self { stream: self.stream.clone(), when: self.when, ..Self::default() })
+        Some(Self {
+            stream: self.stream.clone(),
+            when: self.when,
+            enabled: self.enabled,
+            ..Self::default()
+        })
     }
 }
 

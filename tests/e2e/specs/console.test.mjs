@@ -233,6 +233,14 @@ test('a camera and a restream show why they fail, and connect once they are corr
   await ops.confirm('Save');
   for (const name of ['cam/gate', 'partner']) await ops.row(name, /Connected on/).waitFor();
   await ops.button('Edit cam/gate').and(ops.page.locator(':focus')).waitFor();
+  await ops.press('Turn off cam/gate');
+  await ops.check('turn-off');
+  await ops.confirm('Turn off');
+  await ops.row('cam/gate', /Off/).waitFor();
+  await ops.button('Turn on cam/gate').and(ops.page.locator(':focus')).waitFor();
+  await ops.check('turned-off');
+  await ops.press('Turn on cam/gate');
+  await ops.row('cam/gate', /Connected on/).waitFor();
   for (const id of ['cam/gate', 'partner']) {
     await ops.press(`Delete ${id}`);
     await ops.confirm('Delete');

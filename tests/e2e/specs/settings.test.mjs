@@ -187,6 +187,30 @@ test('it is all there after a restore, with the tokens and the audit log', async
   assert.equal((await api('GET audit?search=settings/pull/gate')).entries[0].subject, 'shop');
 });
 
+test('entries that are turned off keep their secrets and their recordings', async () => {
+  const turn = (section, enabled) => api(`PATCH settings/${section}/gate`, { enabled });
+  const directions = async () => (await api('GET cluster/sources')).sources.map(({ direction }) => direction).join();
+  await turn('record', false);
+  await until('it is finished', async () => (await recordings())[0].state === 'finished');
+  const [finished] = await recordings();
+  assert.equal(await statusOf(`${origins[0].url}${finished.preview}index.m3u8?recording=${finished.id}`), 200);
+  assert.match((await call(origins[0], admin, 'POST streams/cam/gate/-/record')).json.detail, /turned off/);
+  await turn('push', false);
+  await until('the restream ends', async () => (await directions()) === 'pull');
+
+  const protect = () => call(origins[0], admin, 'PUT settings/drm/gate', { streams: 'cam/gate' });
+  assert.match((await protect()).json.detail, /enabled = false/);
+  await turn('pull', false);
+  await until('the stream has ended', async () => (await protect()).status === 201, 60_000);
+  assert.equal(await directions(), '');
+  await api('DELETE settings/drm/gate');
+
+  const since = Date.now();
+  for (const section of ['record', 'push', 'pull']) await turn(section, true);
+  await assertCameraWorks(origins[0], since);
+  assert.equal((await recordings())[1].id, finished.id);
+});
+
 test('deleting its entry finishes a recording', async () => {
   const [entry, [{ id }]] = [await api('GET settings/record/gate'), await recordings()];
   await api('DELETE settings/record/gate');

@@ -89,6 +89,7 @@ fn failure(status: u16) -> Value {
         412 => "Another writer has changed it",
         413 => "The body is too large",
         415 => "The body is not application/json",
+        422 => "The content is refused; `detail` names the cause",
         429 => "The caller has reached a limit",
         503 => "It cannot be done now; with Retry-After, try again",
         _ => "It is refused",

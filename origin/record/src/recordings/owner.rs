@@ -72,20 +72,14 @@ pub(super) async fn run(recordings: &Recordings) {
             if owner(&view, &stream) != Some(context.cluster.node()) {
                 continue;
             }
-            let Some(rule) = recordings.archives.rule(&stream) else {
-                // Its section was removed, which ends the recording.
-                if let Some(recorder) = recorders.remove(&stream) {
-                    match STATES
-                        .change(&context.cluster, &stream, |state| *state = None)
-                        .await
-                        .map_err(Unstored::from)
-                    {
-                        Ok(()) => recorder.release(context.clock.now(), true),
-                        Err(Unstored) => {
-                            must_retry = true;
-                            current.insert(stream, recorder);
-                        }
-                    }
+            let rule = recordings.archives.rule(&stream);
+            // Also if an earlier owner has left the recording running.
+            let is_turned_off =
+                rule.as_ref().is_some_and(|rule| !rule.enabled) && states.contains_key(&stream);
+            let Some(rule) = rule.filter(|rule| rule.enabled) else {
+                if is_turned_off || recorders.contains_key(&stream) {
+                    must_retry |= end(recordings, &mut recorders, &stream).await.is_err();
+                    current.extend(recorders.remove_entry(&stream));
                 }
                 continue;
             };
@@ -131,6 +125,19 @@ async fn begin(recordings: &Recordings, stream: &StreamName) -> Result<(), Unsto
     let new = State { from: now.0 - HEAD_START_MICROS, ..State::new(now) };
     let begin = |state: &mut Option<State>| *state = state.or(Some(new));
     STATES.change(&recordings.context.cluster, stream, begin).await.map_err(Unstored::from)
+}
+
+/// Ends a recording whose section is gone or turned off. It runs until the cluster has stored that.
+async fn end(
+    recordings: &Recordings,
+    recorders: &mut Recorders,
+    stream: &StreamName,
+) -> Result<(), Unstored> {
+    STATES.change(&recordings.context.cluster, stream, |state| *state = None).await?;
+    if let Some(recorder) = recorders.remove(stream) {
+        recorder.release(recordings.context.clock.now(), true);
+    }
+    Ok(())
 }
 
 /// The recorder that `state` calls for, which is taken from `recorders` if it runs already.

@@ -88,7 +88,7 @@ impl Sources {
         let describe = |connection: &Arc<Connection>| {
             let Remote { stream, direction, url, .. } = &connection.remote;
             let is_target = |(_, rule): &(usize, &Push)| {
-                rule.to.as_ref().is_some_and(|to| to.for_stream(stream) == *url)
+                rule.enabled && rule.to.as_ref().is_some_and(|to| to.for_stream(stream) == *url)
             };
             let (position, id) = if *direction == Direction::Push {
                 let (position, _) = config.all_for(stream).into_iter().find(is_target)?;

@@ -40,7 +40,7 @@ impl Hash for Remote {
 
 impl Remote {
     pub(super) fn source(rule: &Pull) -> Option<Self> {
-        Some(Self {
+        rule.enabled.then_some(Self {
             stream: rule.stream.clone()?,
             direction: Direction::Pull(rule.when),
             url: rule.from.clone()?,
@@ -50,7 +50,7 @@ impl Remote {
     }
 
     pub(super) fn target(rule: &Push, stream: &StreamName) -> Option<Self> {
-        Some(Self {
+        rule.enabled.then_some(Self {
             stream: stream.clone(),
             direction: Direction::Push,
             url: rule.to.as_ref()?.for_stream(stream),

@@ -65,7 +65,7 @@ impl Drop for WakeOnDrop<'_> {
 }
 
 pub(super) fn count(config: &Tree) -> usize {
-    config.list::<Pull>().iter().filter(|rule| rule.when == When::Always).count()
+    config.list::<Pull>().iter().filter(|rule| rule.enabled && rule.when == When::Always).count()
 }
 
 /// Whether the node has so many sources that unused ones are dormant.

@@ -76,7 +76,7 @@ impl Rule for PullRule {
     fn all_of(config: &Tree) -> Vec<(StreamName, Self)> {
         let may_be_dormant = dormancy::applies(config);
         let rule = |pull: &Pull| {
-            let waits_for_viewers = pull.when == When::Watched || may_be_dormant;
+            let waits_for_viewers = pull.enabled && (pull.when == When::Watched || may_be_dormant);
             Some((pull.stream.clone()?, Self { waits_for_viewers }))
         };
         config.list().iter().filter_map(rule).collect()

@@ -90,9 +90,5 @@ export async function signToken(claims, lifetime) {
  * @param {unknown} error
  */
 export function explain(error) {
-  if (!(error instanceof NodeError && error.slug === 'invalid-config')) return messageOf(error);
-  // The node words this for a file, and lists the schemes of cameras and restreams together.
-  const detail = detailOf(error).replace(', or "" for none', '');
-  const schemes = detail.startsWith('from:') ? 'rtsp(s), srt, rtmp(s), http(s) or whep(s)' : 'rtmp(s), srt or whip(s)';
-  return detail.replace('rtsp(s), srt, rtmp(s), http(s), whep(s) or whip(s)', schemes);
+  return error instanceof NodeError && error.slug === 'invalid-config' ? detailOf(error) : messageOf(error);
 }

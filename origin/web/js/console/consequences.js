@@ -1,4 +1,4 @@
-// What deleting an entry does, in sentences for the operator who confirms it.
+// What deleting an entry or turning it off does, in sentences for the operator who confirms it.
 import { listEntries, listSections, streamsOf } from './entries.js';
 import { counted, valueText } from './format.js';
 import { firstCovering } from './precedence.js';
@@ -14,7 +14,8 @@ const AUDIENCES = { anyone: 'anyone', nobody: 'nobody' };
 const EFFECTS = {
   pull: 'The cluster disconnects from the camera, and its viewers lose the stream.',
   push: 'The restream stops, also while its stream is live.',
-  record: 'Recording stops. The files stay, but the recordings are no longer listed or played.',
+  record:
+    'Recording stops. The files stay, but the recordings are no longer listed or played. To keep them, turn the entry off instead.',
   renditions: 'Viewers get only what the publisher sends.',
   'play.rules': 'Players use the default settings.',
   'auth.users': 'This user can no longer sign in, publish or play.',
@@ -25,6 +26,13 @@ const EFFECTS = {
   captions: 'These caption settings no longer apply.',
   angles: 'Players no longer offer these angles.',
   'steering.pathways': 'Players are no longer steered to this CDN.',
+};
+
+/** @type {Partial<Record<string, string>>} of the sections that have `enabled` */
+export const EFFECTS_OF_TURNING_OFF = {
+  pull: EFFECTS.pull,
+  push: EFFECTS.push,
+  record: 'Recording stops. The recordings can still be played, for as long as this entry keeps them.',
 };
 
 /** @param {Entry} entry of `record` */
@@ -52,7 +60,8 @@ function effectOf(section, next) {
   if (section === 'auth.rules') return accessUnder(next);
   if (!next) return EFFECTS[section] ?? 'The entry no longer applies.';
   if (section !== 'record') return `The entry ${next.id} then applies.`;
-  return `The entry ${next.id} then applies: recordings are ${storageOf(next)}. Those stored elsewhere may no longer be listed.`;
+  const state = next.enabled === false ? ', which is turned off,' : '';
+  return `The entry ${next.id}${state} then applies: recordings are ${storageOf(next)}. Those stored elsewhere may no longer be listed.`;
 }
 
 /**

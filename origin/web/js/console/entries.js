@@ -89,11 +89,28 @@ export async function changeEntry(section, { id, etag }, body) {
  * @param {string} section
  * @param {Entry} entry as it was read
  */
-export async function deleteEntry(section, { id, etag }) {
+export const deleteEntry = (section, entry) => sendIfUnchanged('DELETE', section, entry);
+
+/**
+ * @param {string} section
+ * @param {Entry} entry as it was read
+ * @param {boolean} enabled
+ */
+export const setEnabled = (section, entry, enabled) => sendIfUnchanged('PATCH', section, entry, { enabled });
+
+/**
+ * @param {string} method
+ * @param {string} section
+ * @param {Entry} entry
+ * @param {Record<string, Value>} [body]
+ */
+async function sendIfUnchanged(method, section, { id, etag }, body) {
   try {
-    await send('DELETE', pathOf(section, id), { headers: { 'if-match': etag } });
+    await send(method, pathOf(section, id), { body, headers: { 'if-match': etag } });
   } catch (error) {
     if (!hasStatus(error, 412)) throw error;
-    throw new Error(`“${id}” was changed or deleted meanwhile. Cancel, and check it in the list.`, { cause: error });
+    throw new Error(`“${id}” was changed or deleted meanwhile. Close this, and check it in the list.`, {
+      cause: error,
+    });
   }
 }

@@ -1,9 +1,9 @@
 // The dialogs that add, change and delete an entry of any section. Their fields come from the API's description.
 import { hasStatus } from '../../sdk/request.js';
-import { consequencesOfDeleting } from './consequences.js';
+import { EFFECTS_OF_TURNING_OFF, consequencesOfDeleting } from './consequences.js';
 import { ask } from './dialog.js';
 import { h } from './dom.js';
-import { changeEntry, createEntry, deleteEntry, idFor, readEntry, streamsOf } from './entries.js';
+import { changeEntry, createEntry, deleteEntry, idFor, readEntry, setEnabled, streamsOf } from './entries.js';
 import { valueText } from './format.js';
 import { field, input, listIn, select, textarea } from './forms.js';
 import { notify } from './notice.js';
@@ -24,6 +24,7 @@ const SOURCE_LABELS = {
   to: 'Address',
   when: 'Connect',
   token: 'Bearer token',
+  enabled: 'Turned on',
   fingerprint: 'Certificate fingerprint',
 };
 
@@ -195,9 +196,34 @@ async function askToDelete(section, entry) {
  * @param {Section} section
  * @param {Entry} entry
  */
+function switchButton({ name: section }, entry) {
+  const [effect, name] = [EFFECTS_OF_TURNING_OFF[section], nameOf(entry)];
+  if (!effect) return null;
+  async function submit() {
+    await setEnabled(section, entry, !entry.enabled);
+    notify(`Turned ${name} ${entry.enabled ? 'off' : 'on'}`);
+  }
+  if (!entry.enabled) return rowButton('Turn on', name, submit);
+  return rowButton('Turn off', name, () =>
+    ask(`Turn off ${name}?`, {
+      content: [
+        banner('warn', effect),
+        note('The entry keeps its address and credentials, so you can turn it on again.'),
+      ],
+      action: 'Turn off',
+      submit,
+    }),
+  );
+}
+
+/**
+ * @param {Section} section
+ * @param {Entry} entry
+ */
 export function entryActions(section, entry) {
   if (entry.source === 'file') return actions(note('Set in the file'));
   return actions(
+    switchButton(section, entry),
     rowButton('Edit', nameOf(entry), () => askToEdit(section, entry)),
     rowButton('Delete', nameOf(entry), () => askToDelete(section, entry)),
   );

@@ -51,6 +51,11 @@ async function draftRule(stream, play) {
 async function draftRecording(stream, storage) {
   const first = await firstMatch('record', stream);
   if (!first) return { section: 'record', body: { streams: [stream], ...storage } };
+  if (first.enabled === false) {
+    throw new Error(
+      `The recording entry ${first.id} applies to ${stream}, and is turned off. Turn it on under Settings first.`,
+    );
+  }
   // An entry before that one could hide the stream's recordings, or have them deleted sooner.
   const start = first.automatic === false ? ' It starts a recording only when the API asks for one.' : '';
   return {

@@ -41,13 +41,16 @@ const titleOf = ({ name }) => TITLES[name] ?? name;
  */
 function entryCells(section, entry, leading) {
   const warning = section.ordered && shadowWarning(entry, leading);
-  const names = section.keys.map(({ name }) => name).filter((name) => name !== 'id' && valueText(entry[name]));
+  const names = section.keys
+    .map(({ name }) => name)
+    .filter((name) => !['id', 'enabled'].includes(name) && valueText(entry[name]));
   if (entry.order) names.push('order');
   const values = names.map((name) => [h('dt', {}, name), h('dd', {}, valueText(entry[name]))]);
   return [
     h('span', { class: 'name' }, entry.id),
     [
       h('dl', { class: 'values' }, values),
+      entry.enabled === false && note('Turned off', 'warn'),
       entry.problem && note(`Not in force on this node: ${entry.problem}`, 'bad'),
       warning && note(warning, 'warn'),
     ],

@@ -59,6 +59,7 @@ async function sourcesOf(connections) {
  */
 function statusOf({ direction, entry, connections }) {
   if (entry?.problem) return { label: 'Not in force', tone: 'bad', causes: [entry.problem] };
+  if (entry?.enabled === false) return { label: 'Off', tone: '', causes: [] };
   if (connections.length === 0) {
     const unpulled =
       entry?.when === 'watched'
