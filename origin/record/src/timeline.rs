@@ -213,11 +213,11 @@ fn slots(chunks: &[Entries]) -> Vec<Slot> {
         slots.push(Slot { audio: audio.next_if(|it| key(it) == key(&leader)), leader });
     }
     slots.extend(audio.map(alone));
-    // A recording that follows another at once begins with that one's last segment.
-    slots.dedup_by(|next, last| next.leader.segment == last.leader.segment);
     let strays: Vec<_> = (0..slots.len()).map(|at| is_stray(&slots, at)).collect();
     let mut strays = strays.into_iter();
     slots.retain(|_| strays.next() == Some(false));
+    // A recording that follows another at once begins with that one's last segment.
+    slots.dedup_by(|next, last| next.leader.segment == last.leader.segment);
     slots
 }
 

@@ -5,19 +5,22 @@ import { after, afterEach, before, test } from 'node:test';
 import { startCluster, startNode } from '../lib/node.mjs';
 import { call, must } from '../lib/operator.mjs';
 import { Program } from '../lib/processes.mjs';
-import { scratchFolder, serve } from '../lib/services.mjs';
+import { checksums, scratchFolder, serve } from '../lib/services.mjs';
 import { until } from '../lib/wait.mjs';
 
 const folder = scratchFolder();
 const FILE = `${folder}/headwater.toml`;
 const ENV = {
   RUST_LOG: 'info,headwater_record::recordings=debug',
+  HEADWATER_RECORDING__FOLDERS: folder,
   // A busy machine must not cause an election in the middle of a change.
   HEADWATER_CLUSTER__ELECTION_MIN: '1500ms',
   HEADWATER_CLUSTER__ELECTION_MAX: '2s',
   HEADWATER_CLUSTER__PROPOSE_WITHIN: '3s',
   // A frozen node is still asked.
   HEADWATER_CLUSTER__SUSPECT_AFTER: '5s',
+  // A stream outlives its owner until the test publishes it again.
+  HEADWATER_INGEST__RECONNECT_WINDOW: '1m',
 };
 const running = [];
 let origins, relay;
@@ -55,6 +58,24 @@ async function publish(t, node, stream) {
   const encoder = ffmpeg(stream.replace('/', '-'), `${video} -f flv rtmp://127.0.0.1:${node.ports.rtmp}/${stream}`);
   t.after(() => encoder.kill());
   await node.live(stream);
+}
+
+/** Publishes a recorded stream at `owner`, and returns how to switch and to list its recordings at `asked`. */
+async function record(t, owner, asked, id) {
+  const stream = `live/${id}`;
+  await api(asked, `PUT settings/record/${id}`, { streams: stream, to: `${folder}/${id}` });
+  await publish(t, owner, stream);
+  const newest = (what, check) =>
+    until(what, async () => {
+      const [recording] = (await api(asked, `GET recordings?stream=${stream}`)).recordings;
+      return check(recording) && recording;
+    });
+  const isLong = ({ start, end }) => Date.parse(end) - Date.parse(start) >= 3000;
+  return {
+    turn: (enabled) => api(asked, `PATCH settings/record/${id}`, { enabled }),
+    recorded: () => newest('it is recorded', (recording) => recording.state === 'recording' && isLong(recording)),
+    finished: () => newest('it is finished', ({ state }) => state === 'finished'),
+  };
 }
 
 before(async () => {
@@ -123,6 +144,35 @@ test('a recording whose section is removed without a majority is finished once t
     'it is finished',
     async () => hasLogged(owner, 'a recording is finished') && (await states()) === 'finished',
   );
+});
+
+test('a recording that is turned off and on repeats no frame', async (t) => {
+  const [owner, asked] = await thaw();
+  const { turn, recorded, finished } = await record(t, owner, asked, 'switched');
+  const first = await recorded();
+  await turn(false);
+  await finished();
+  await turn(true);
+  const second = await recorded();
+  assert.ok(Date.parse(second.start) >= Date.parse(first.end) - 1000, 'they share at most a segment');
+  const frames = checksums(`-i ${asked.url}/vod/live/switched/clip.mp4?from=${first.start}&to=${second.end}`);
+  assert.ok(frames.length >= 50);
+  assert.equal(new Set(frames).size, frames.length);
+});
+
+test('the next owner finishes a recording that was turned off while its stream had none', async (t) => {
+  const [next, owner] = await thaw();
+  const { turn, recorded, finished } = await record(t, owner, next, 'orphan');
+  const { id } = await recorded();
+  await owner.program.kill();
+  t.after(() => owner.restart());
+  await turn(false);
+  await until('the owner is missed', async () =>
+    (await api(next, 'GET cluster')).nodes.some(({ state }) => state !== 'up'),
+  );
+  assert.equal((await recorded()).id, id);
+  await publish(t, next, 'live/orphan');
+  assert.equal((await finished()).id, id);
 });
 
 test('a relay keeps its audit entries and webhook events until an origin is back', async (t) => {

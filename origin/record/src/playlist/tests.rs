@@ -100,6 +100,20 @@ fn audio_before_the_first_video_gets_its_still_unless_it_is_one_stray_segment() 
 }
 
 #[test]
+fn a_segment_that_two_recordings_share_is_listed_once_also_beside_stray_audio() {
+    let clip = Selection::Clip(WallTime(0), WallTime(4_000_000));
+    let shared = changed(clip, &[0, 1], &[0, 1, 2], |entries| {
+        let recording = RecordingId::at(WallTime(1_990_000));
+        for track in [Track::VIDEO, Track::AUDIO] {
+            let later = |seq| Entry { recording, ..entry(Format::example(track), seq) };
+            entries.extend([1, 2, 3].map(later));
+        }
+    });
+    let numbers: Vec<_> = shared.entries(Track::VIDEO).map(|it| it.segment.seq).collect();
+    assert_eq!(numbers, [0, 1, 2, 3]);
+}
+
+#[test]
 fn encrypted_video_that_pauses_has_gaps() {
     let encrypted = changed(whole(), &[0, 3], &[0, 1, 2, 3], |entries| {
         entries

@@ -1,6 +1,6 @@
 //! Runs a recorder for each recorded stream that this node owns.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
@@ -59,6 +59,8 @@ fn owner(view: &View, stream: &StreamName) -> Option<NodeId> {
 pub(super) async fn run(recordings: &Recordings) {
     let (context, mut recorders) = (&recordings.context, Recorders::new());
     let (mut views, mut config) = (context.cluster.view(), recordings.archives.config.clone());
+    // Streams whose last seconds were not to be recorded, or are in an earlier recording.
+    let mut interrupted = BTreeSet::new();
     loop {
         let view = views.borrow_and_update().clone();
         let (states, mut must_retry) = (STATES.readable(&view), false);
@@ -68,16 +70,18 @@ pub(super) async fn run(recordings: &Recordings) {
             must_retry |= removed.map_err(Unstored::from).is_err();
         }
         let mut current = Recorders::new();
-        for stream in context.streams.names().0 {
-            if owner(&view, &stream) != Some(context.cluster.node()) {
-                continue;
-            }
+        let is_own = |stream: &StreamName| owner(&view, stream) == Some(context.cluster.node());
+        interrupted.retain(is_own);
+        for stream in context.streams.names().0.into_iter().filter(is_own) {
             let rule = recordings.archives.rule(&stream);
-            // Also if an earlier owner has left the recording running.
-            let is_turned_off =
-                rule.as_ref().is_some_and(|rule| !rule.enabled) && states.contains_key(&stream);
+            let is_off = rule.as_ref().is_some_and(|rule| !rule.enabled);
             let Some(rule) = rule.filter(|rule| rule.enabled) else {
-                if is_turned_off || recorders.contains_key(&stream) {
+                let is_running = recorders.contains_key(&stream);
+                if is_running || is_off {
+                    interrupted.insert(stream.clone());
+                }
+                // An earlier owner may have left the recording running.
+                if is_running || is_off && states.contains_key(&stream) {
                     must_retry |= end(recordings, &mut recorders, &stream).await.is_err();
                     current.extend(recorders.remove_entry(&stream));
                 }
@@ -86,7 +90,9 @@ pub(super) async fn run(recordings: &Recordings) {
             let state = states.get(&stream).map(|state| Ok(Some(*state)));
             let recorder = match state.unwrap_or_else(|| STATES.get(&view, &stream)) {
                 Ok(Some(state)) => follow(recordings, &mut recorders, (&stream, rule), state).await,
-                Ok(None) if rule.automatic => begin(recordings, &stream).await.map(|()| None),
+                Ok(None) if rule.automatic => {
+                    begin(recordings, &mut interrupted, &stream).await.map(|()| None)
+                }
                 Ok(None) => Ok(None),
                 // A recording that runs goes on, and none begins.
                 Err(_) => Ok(recorders.remove(&stream)),
@@ -120,11 +126,18 @@ pub(super) async fn run(recordings: &Recordings) {
 }
 
 /// Starts an automatic recording.
-async fn begin(recordings: &Recordings, stream: &StreamName) -> Result<(), Unstored> {
+async fn begin(
+    recordings: &Recordings,
+    interrupted: &mut BTreeSet<StreamName>,
+    stream: &StreamName,
+) -> Result<(), Unstored> {
     let now = recordings.context.clock.now();
-    let new = State { from: now.0 - HEAD_START_MICROS, ..State::new(now) };
+    let head_start = if interrupted.contains(stream) { 0 } else { HEAD_START_MICROS };
+    let new = State { from: now.0 - head_start, ..State::new(now) };
     let begin = |state: &mut Option<State>| *state = state.or(Some(new));
-    STATES.change(&recordings.context.cluster, stream, begin).await.map_err(Unstored::from)
+    STATES.change(&recordings.context.cluster, stream, begin).await?;
+    interrupted.remove(stream);
+    Ok(())
 }
 
 /// Ends a recording whose section is gone or turned off. It runs until the cluster has stored that.
