@@ -168,13 +168,14 @@ fn set(
         values.insert(name.to_owned(), typed(key.map(|key| text(key, "type")), value));
     }
     let similar = call(find, Method::GET, &format!("/api/v1/settings/{section}?search={id}"))?;
-    let (method, condition, done) =
+    let (method, condition, done, action) =
         match list(&similar, "entries").iter().find(|entry| entry["id"] == id) {
-            Some(old) => (Method::PATCH, (IF_MATCH, text(old, "etag")), "changed"),
-            None => (Method::PUT, (IF_NONE_MATCH, "*"), "stored"),
+            Some(old) => (Method::PATCH, (IF_MATCH, text(old, "etag")), "changed", "change the"),
+            None => (Method::PUT, (IF_NONE_MATCH, "*"), "stored", "store a new"),
         };
     let path = format!("/api/v1/settings/{section}/{id}");
-    let entry = send_with(find, (method, &path), Some(condition), Some(&values.into()))?;
+    let entry = send_with(find, (method, &path), Some(condition), Some(&values.into()))
+        .with_context(|| format!("cannot {action} entry {id:?} in {section}"))?;
     for warning in list(&entry, "warnings").iter().filter_map(Value::as_str) {
         print_error(&format!("warning: {warning}"));
     }

@@ -518,6 +518,29 @@ test('a new stream keeps the retention and limits of wider entries, and a deleti
   await chief.sees('Never applies to pub/paid');
 });
 
+test('an entry that is off stops a new stream, and a switch that is refused says why', async () => {
+  const path = 'settings/record/spare';
+  await change(origins[0], 'PUT', path, { streams: 'spare/*', to: storage, enabled: false });
+  await ops.follow('Streams');
+  await ops.follow('New stream');
+  await ops.field('Stream name').and(ops.page.locator(':focus')).fill('spare/one');
+  await ops.page.getByLabel('Record this stream').press('Space');
+  await ops.press('Set up the stream');
+  await ops.isAlerted('The recording entry spare applies to spare/one, and is turned off');
+
+  await ops.follow('Settings');
+  await ops.page.locator('a[href="#/settings/record"]').press('Enter');
+  const overtake = (route) => change(origins[0], 'PATCH', path, { enabled: true }).then(() => route.continue());
+  await ops.page.route(`**/${path}`, overtake, { times: 1 });
+  await ops.press('Turn on spare');
+  await ops.sees('“spare” was changed or deleted meanwhile');
+  await ops.press('Turn off spare');
+  await change(origins[0], 'DELETE', path);
+  await ops.press('Turn off');
+  await ops.isAlerted('“spare” was changed or deleted meanwhile');
+  await ops.confirm('Cancel');
+});
+
 test('1,000 streams are paged and searched, and the focus stays on its stream when the list changes', async () => {
   for (let hall = 0; hall < 10; hall += 1) {
     const streams = Array.from({ length: 100 }, (_, index) => `hall/${hall * 100 + index + 1}`);

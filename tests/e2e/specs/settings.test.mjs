@@ -153,6 +153,7 @@ test('the command line changes single keys, and exports a valid file', () => {
   assert.match(cli(`settings set auth.rules open --file - ${at}`, '{"streams":"a","play":"anyone"}'), /^stored/);
   assert.match(cli(`settings set auth.rules open streams=a,b/* ${at}`), /^changed/);
   assert.throws(() => cli(`settings set auth.rules open paly=token ${at}`), /unknown key/);
+  assert.throws(() => cli(`settings set pull gaet enabled=false ${at}`), /a new entry "gaet".*`stream` is missing/);
   fs.writeFileSync(`${folder}/export.toml`, cli(`settings export auth.rules ${at}`));
   assert.match(cli(`check ${folder}/export.toml`), /Streams b\/\*: ANYONE may play/);
   assert.match(cli(`settings delete auth.rules open ${at}`), /^deleted/);

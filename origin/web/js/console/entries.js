@@ -108,9 +108,7 @@ async function sendIfUnchanged(method, section, { id, etag }, body) {
   try {
     await send(method, pathOf(section, id), { body, headers: { 'if-match': etag } });
   } catch (error) {
-    if (!hasStatus(error, 412)) throw error;
-    throw new Error(`“${id}” was changed or deleted meanwhile. Close this, and check it in the list.`, {
-      cause: error,
-    });
+    if (!hasStatus(error, 404, 412)) throw error;
+    throw new Error(`“${id}” was changed or deleted meanwhile. Check it in the list.`, { cause: error });
   }
 }

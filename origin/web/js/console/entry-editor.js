@@ -1,5 +1,6 @@
 // The dialogs that add, change and delete an entry of any section. Their fields come from the API's description.
 import { hasStatus } from '../../sdk/request.js';
+import { explain } from './api.js';
 import { EFFECTS_OF_TURNING_OFF, consequencesOfDeleting } from './consequences.js';
 import { ask } from './dialog.js';
 import { h } from './dom.js';
@@ -203,7 +204,11 @@ function switchButton({ name: section }, entry) {
     await setEnabled(section, entry, !entry.enabled);
     notify(`Turned ${name} ${entry.enabled ? 'off' : 'on'}`);
   }
-  if (!entry.enabled) return rowButton('Turn on', name, submit);
+  if (!entry.enabled) {
+    return rowButton('Turn on', name, () =>
+      submit().catch((error) => notify(`Cannot turn on ${name}`, [explain(error)])),
+    );
+  }
   return rowButton('Turn off', name, () =>
     ask(`Turn off ${name}?`, {
       content: [
