@@ -25,6 +25,6 @@ await build({
   minify: true,
   keepNames: true,
   logLevel: 'warning',
-  banner: { js: "// Headwater's library. MIT OR Apache-2.0. Generated from origin/web/sdk by tests/run format." },
+  banner: { js: '// Headwater. MIT OR Apache-2.0. Generated.' },
   plugins: [styles],
 });

@@ -9,11 +9,13 @@ const NO_PACKETS_MS = 2500;
 const KEYFRAMES_ONLY_MS = 3000;
 /** About a second of audio. Video may start slightly later. */
 const AUDIO_ONLY_PACKETS = 50;
+/** The bitrate is the mean of this many measurements, 4 s, since keyframes have most of the bytes. */
+const BITRATE_SAMPLES = 8;
 
 export class WebRtcStats {
   #pc;
-  /** @type {Record<'at' | 'bytes' | 'frames' | 'deltas' | 'buffered' | 'emitted' | 'packets', number> | null} */
-  #previous = null;
+  /** @type {Record<'at' | 'bytes' | 'frames' | 'deltas' | 'buffered' | 'emitted' | 'packets', number>[]} */
+  #samples = [];
   #packetAt = performance.now();
   #deltaAt = performance.now();
 
@@ -39,8 +41,9 @@ export class WebRtcStats {
       emitted: (video ?? audio)?.jitterBufferEmittedCount ?? 0,
       packets: (video?.packetsReceived ?? 0) + (audio?.packetsReceived ?? 0),
     };
-    const previous = this.#previous ?? { ...now, packets: -1, deltas: -1 };
-    this.#previous = now;
+    const previous = this.#samples.at(-1) ?? { ...now, packets: -1, deltas: -1 };
+    this.#samples = [...this.#samples.slice(-BITRATE_SAMPLES), now];
+    const [oldest] = this.#samples;
     if (now.packets !== previous.packets) this.#packetAt = now.at;
     if (now.deltas !== previous.deltas) this.#deltaAt = now.at;
     const isSilent = now.at - this.#packetAt > NO_PACKETS_MS;
@@ -50,7 +53,7 @@ export class WebRtcStats {
     const emitted = now.emitted - previous.emitted;
     const rtt = pathOf(report).currentRoundTripTime;
     const stats = {
-      bitrate: seconds > 0 ? ((now.bytes - previous.bytes) * 8) / seconds : null,
+      bitrate: seconds > 0 ? ((now.bytes - oldest.bytes) * 8000) / (now.at - oldest.at) : null,
       fps: seconds > 0 ? (frames - previous.frames) / seconds : null,
       codec: codecOf(report, video),
       audioCodec: codecOf(report, audio),
