@@ -197,6 +197,15 @@ test('a stream’s page has its health, charts, countries and tree, also at anot
   await other.page.locator('.tree .owner', { hasText: 'console-1' }).waitFor();
   await other.page.locator('.thumbnail img[src]').waitFor();
   await other.check('stream');
+  await other.page.route(/api\/v1\/.*history/, async (route) => {
+    const json = await (await route.fetch()).json();
+    json.points.forEach((point) => (point.latency_ms = null));
+    await route.fulfill({ json });
+  });
+  await other.page.reload();
+  await other.sees('Latency unknown');
+  await other.check('no-latency');
+  await other.page.unrouteAll({ behavior: 'wait' });
   await other.follow('Its settings');
   await other.row('Recording', storage).waitFor();
   await other.row('Access rules', 'token').waitFor();

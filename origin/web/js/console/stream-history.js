@@ -25,7 +25,6 @@ const INPUT = {
 /** @type {Series[]} */
 const QUALITY = [
   { title: 'Latency', read: (point) => point.latency_ms, format: milliseconds, minTop: 100 },
-
   {
     title: 'Time stalled',
     read: (point) => point.rebuffering_ratio,
@@ -58,6 +57,7 @@ export function charts(history) {
   if (history.points.length === 0)
     return emptyState('Nothing in the last hour', 'Charts appear once the stream is published.');
   const quality = QUALITY.map((series) => chart(series, history));
+  const [latency] = quality;
   return h(
     'div',
     { class: 'charts' },
@@ -67,6 +67,9 @@ export function charts(history) {
     quality,
     !quality.some(Boolean) &&
       emptyState('No reports from players', 'Latency, start-up time and stalls appear once a player reports them.'),
+    quality.some(Boolean) &&
+      !latency &&
+      emptyState('Latency unknown', 'The players report none, or the encoder’s timestamps are ahead of the clock.'),
   );
 }
 
