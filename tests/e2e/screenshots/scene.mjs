@@ -57,6 +57,7 @@ export async function startScene(browser, running) {
   }
   const settings = {
     'auth.rules/sales': { streams: [STREAM, 'auction/spring'], play: 'anyone', publish: 'token' },
+    'play.rules/sales': { streams: 'auction/*', target_latency: '500ms' },
     'record/all': { streams: ['auction/*', 'preview/*'], to: storage, keep: '30d' },
     'pull/showroom': { stream: 'cam/showroom', from: `srt://127.0.0.1:${outside.ports.srt}?streamid=read:live/camera` },
     'pull/entrance': { stream: 'cam/entrance', from: `rtsp://user:password@127.0.0.1:${await ports()}/main` },
