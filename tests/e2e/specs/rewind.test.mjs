@@ -149,10 +149,14 @@ test('a clip plays from its first frame to its last, past a missing segment', as
       ? route.fulfill({ status: 404, headers: { 'access-control-allow-origin': '*' } })
       : route.continue(),
   );
-  await page.locator('video').evaluate((video) => {
-    const note = () =>
-      (window.first = document.getElementById('player').mediaTime) ?? video.requestVideoFrameCallback(note);
-    video.requestVideoFrameCallback(note);
+  // A busy page is not told of every frame, so the video stands still until the player has seen the first.
+  await page.locator('#player').evaluate((element) => {
+    const note = () => {
+      window.first = element.mediaTime;
+      element.video.playbackRate = 1;
+    };
+    element.video.defaultPlaybackRate = 0;
+    element.video.requestVideoFrameCallback(() => setTimeout(note));
   });
   await call(page, 'play');
   const { seekable, stats } = await player(page, 'has ended', ({ state }) => state === 'ended');
