@@ -50,7 +50,7 @@ run_both_lists() {
   # Printed afterwards, so that the two reports do not interleave.
   run_specs "${E2E_LIGHT[@]}" >"$OUT/e2e-second.log" 2>&1 &
   local second=$!
-  run_specs "${E2E_UNTIMED[@]}" || status=1
+  run_specs "${E2E_UNTIMED[@]}" 2>&1 | tee "$OUT/e2e-first.log" || status=1
   wait "$second" || status=1
   cat "$OUT/e2e-second.log"
   return "$status"
@@ -65,5 +65,5 @@ run_timed_specs() {
   sync
   step "e2e timed" run_specs "${rest[@]}"
   # The earlier failures again at the end, where a reader looks.
-  sed --quiet '/failing tests:/,$p' "$OUT/e2e-untimed.log" | sed 's/^/  | /'
+  sed --quiet --separate '/failing tests:/,$p' "$OUT"/e2e-{first,second}.log | sed 's/^/  | /'
 }
