@@ -105,19 +105,27 @@ impl Capability for Observer {
         // On tasks of their own, so that a slow one delays no other.
         let mut tasks = tokio::task::JoinSet::new();
         tasks.spawn(Arc::clone(&self.monitor).run());
+        tasks.spawn(history::copies::run(Arc::clone(&self.monitor)));
         tasks.spawn(Arc::clone(&self.telemetry).run(Arc::clone(&self.monitor)));
         tasks.spawn(Arc::clone(&self.webhooks).report_streams(self.context.cluster.clone()));
         while tasks.join_next().await.is_some() {}
     }
 
     fn call_prefixes(&self) -> &'static [u8] {
-        &[quality::CALL_PREFIX, telemetry::CALL_PREFIX, history::CALL_PREFIX, webhooks::CALL_PREFIX]
+        &[
+            quality::CALL_PREFIX,
+            telemetry::CALL_PREFIX,
+            history::CALL_PREFIX,
+            history::copies::CALL_PREFIX,
+            webhooks::CALL_PREFIX,
+        ]
     }
 
     async fn answer(&self, prefix: u8, call: &[u8]) -> Vec<u8> {
         match prefix {
             quality::CALL_PREFIX => self.monitor.quality.answer(),
             history::CALL_PREFIX => history::answer(self, call),
+            history::copies::CALL_PREFIX => history::copies::answer(&self.monitor, call),
             webhooks::CALL_PREFIX => self.webhooks.answer_relay(call),
             _ => {
                 self.telemetry.answer(call).await;

@@ -13,7 +13,7 @@ use http::Method;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::{AudienceStep, Countries, PublisherStep, STEP_MS, Timeline};
+use super::{AudienceStep, Countries, History, PublisherStep, STEP_MS, Share, Timeline};
 use crate::Observer;
 use crate::monitor::problem_kinds;
 use crate::quality::FiguresView;
@@ -34,7 +34,7 @@ pub(super) struct StreamHistory {
     countries: Vec<CountryWatchTime>,
     /// False without `[auth] geo`.
     knows_countries: bool,
-    /// The nodes that did not answer, whose viewers are missing.
+    /// The nodes that did not answer, whose newest viewers are missing.
     unreachable: Vec<String>,
 }
 
@@ -69,8 +69,14 @@ pub(crate) fn add(api: &mut Scope<'_, Observer>) {
     api.add((Method::GET, "/api/v1/streams/{stream}/-/history"), "getStreamHistory", summary, get);
 }
 
-fn own(observer: &Observer, stream: &StreamName) -> Timeline {
-    observer.monitor.history.lock().streams.get(stream).cloned().unwrap_or_default()
+pub(super) fn share(own: &History, copied: &History, stream: &StreamName) -> Share {
+    let [own, copied] =
+        [own, copied].map(|history| history.streams.get(stream).cloned().unwrap_or_default());
+    Share { own, copied }
+}
+
+fn own(observer: &Observer, stream: &StreamName) -> Share {
+    share(&observer.monitor.history.lock(), &observer.monitor.copied_history.lock(), stream)
 }
 
 pub(crate) fn answer(observer: &Observer, stream: &[u8]) -> Vec<u8> {
@@ -82,27 +88,23 @@ async fn get(observer: Arc<Observer>, call: Call) -> Result<Json<StreamHistory>,
     let (cluster, stream) = (&observer.context.cluster, call.stream()?);
     let question = [&[CALL_PREFIX], stream.as_str().as_bytes()].concat();
     let Gathered { answers, unreachable } = gather(cluster, others(cluster), &question).await;
-    let timelines = answers.into_iter().map(|(_, timeline)| timeline);
-    let mut history =
-        StreamHistory { unreachable, ..sum(timelines.chain([own(&observer, &stream)])) };
+    let shares = answers.into_iter().map(|(_, share)| share);
+    let mut history = StreamHistory { unreachable, ..sum(shares.chain([own(&observer, &stream)])) };
     history.knows_countries |= observer.context.access.geo().is_some();
     Ok(Json(history))
 }
 
-pub(super) fn sum(timelines: impl Iterator<Item = Timeline>) -> StreamHistory {
+pub(super) fn sum(shares: impl Iterator<Item = Share>) -> StreamHistory {
+    let timeline = Timeline::of_cluster(shares.collect());
     let mut steps = BTreeMap::<u32, (AudienceStep, Option<PublisherStep>)>::new();
     let (mut countries, mut watched) = (Countries::default(), 0.0);
-    for timeline in timelines {
-        for (step, publisher) in timeline.publisher {
-            steps.entry(step).or_default().1 = Some(publisher);
-        }
-        for (step, audience) in timeline.audience {
-            let (sum, _) = steps.entry(step).or_default();
-            sum.figures.add(&audience.figures);
-            sum.watch_seconds += audience.watch_seconds;
-            watched += audience.watch_seconds;
-            countries.add_all(&audience.countries, 1.0);
-        }
+    for (step, publisher) in timeline.publisher {
+        steps.entry(step).or_default().1 = Some(publisher);
+    }
+    for (step, audience) in timeline.audience {
+        watched += audience.watch_seconds;
+        countries.add_all(&audience.countries, 1.0);
+        steps.entry(step).or_default().0 = audience;
     }
     let points = steps.iter().map(|(step, (audience, publisher))| HistoryPoint {
         time: u64::from(*step) * STEP_MS,

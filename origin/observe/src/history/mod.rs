@@ -1,6 +1,7 @@
 //! Each stream's last hour on this node, in steps that are the same on all nodes, so that they add up.
 
 mod api;
+pub(crate) mod copies;
 mod countries;
 #[cfg(test)]
 mod tests;
@@ -37,6 +38,14 @@ struct AudienceStep {
     countries: Countries,
 }
 
+impl AudienceStep {
+    fn add(&mut self, other: &Self) {
+        self.figures.add(&other.figures);
+        self.watch_seconds += other.watch_seconds;
+        self.countries.add_all(&other.countries, 1.0);
+    }
+}
+
 /// Steps by their number since 1970, oldest first. Most streams have no viewers most of the time.
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Timeline {
@@ -45,6 +54,48 @@ struct Timeline {
     /// The totals of all time, at the last count.
     #[serde(skip)]
     counted: Totals,
+}
+
+impl Timeline {
+    /// Adds up what the nodes have counted. Where a node is missing from that, an origin's copy has more.
+    fn of_cluster(shares: Vec<Share>) -> Self {
+        let mut sum = Self::default();
+        for (step, audience) in shares.iter().flat_map(|share| &share.own.audience) {
+            entry(&mut sum.audience, *step, AudienceStep::default).add(audience);
+        }
+        for Share { own, copied } in shares {
+            sum.complete_with(own);
+            sum.complete_with(copied);
+        }
+        sum
+    }
+
+    /// Takes the steps of `other` that this one lacks, or has with less watch time.
+    fn complete_with(&mut self, other: Self) {
+        for (step, publisher) in other.publisher {
+            entry(&mut self.publisher, step, || publisher).problems |= publisher.problems;
+        }
+        for (step, audience) in other.audience {
+            let known = entry(&mut self.audience, step, || audience.clone());
+            if audience.watch_seconds > known.watch_seconds {
+                *known = audience;
+            }
+        }
+    }
+
+    fn first_step(&self) -> Option<u32> {
+        let publisher = self.publisher.front().map(|(step, _)| *step);
+        let audience = self.audience.front().map(|(step, _)| *step);
+        publisher.into_iter().chain(audience).min()
+    }
+}
+
+/// What one node has of a stream.
+#[derive(Default, Serialize, Deserialize)]
+struct Share {
+    own: Timeline,
+    /// Of the whole cluster.
+    copied: Timeline,
 }
 
 #[derive(Default)]
@@ -63,7 +114,30 @@ fn current<T>(steps: &mut VecDeque<(u32, T)>, step: u32, first: T) -> &mut T {
     &mut steps.push_back_mut(known.unwrap_or((step, first))).1
 }
 
+/// The entry for any `step`, which is inserted in order if it is new.
+fn entry<T>(steps: &mut VecDeque<(u32, T)>, step: u32, new: impl FnOnce() -> T) -> &mut T {
+    match steps.binary_search_by_key(&step, |(known, _)| *known) {
+        Ok(position) => &mut steps[position].1,
+        Err(position) => &mut steps.insert_mut(position, (step, new())).1,
+    }
+}
+
+/// The entry for `step` alone, if there is one.
+fn only<T: Clone>(steps: &VecDeque<(u32, T)>, step: u32) -> VecDeque<(u32, T)> {
+    let found = steps.binary_search_by_key(&step, |(known, _)| *known);
+    found.into_iter().map(|position| steps[position].clone()).collect()
+}
+
 impl History {
+    /// The streams that have this step, each with that step alone.
+    fn at(&self, step: u32) -> impl Iterator<Item = (&StreamName, Timeline)> {
+        self.streams.iter().filter_map(move |(stream, all)| {
+            let (publisher, audience) = (only(&all.publisher, step), only(&all.audience, step));
+            let timeline = Timeline { publisher, audience, ..Timeline::default() };
+            timeline.first_step().map(|_| (stream, timeline))
+        })
+    }
+
     pub(crate) fn is_due(&self, now_ms: u64) -> bool {
         now_ms >= self.sampled_at + SAMPLE_MS
     }
@@ -112,10 +186,15 @@ impl History {
             step.watch_seconds += figures.viewers as f64 * seconds;
             step.countries.add_all(countries, seconds);
         }
+        self.forget_old(now, |stream| audiences.contains_key(stream));
+    }
+
+    /// Drops the steps from over an hour ago, and the streams that have no more and are not counted.
+    fn forget_old(&mut self, now: u32, is_counted: impl Fn(&StreamName) -> bool) {
         self.streams.retain(|stream, Timeline { publisher, audience, counted }| {
             while publisher.pop_front_if(|(step, _)| *step + STEPS <= now).is_some() {}
             while audience.pop_front_if(|(step, _)| *step + STEPS <= now).is_some() {}
-            let is_counted = audiences.contains_key(stream);
+            let is_counted = is_counted(stream);
             if !is_counted {
                 *counted = Totals::default();
             }

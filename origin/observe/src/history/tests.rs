@@ -1,5 +1,6 @@
 use serde_json::{Value, json};
 
+use super::copies::StepReport;
 use super::*;
 
 const START: u64 = 1_800_000_000_000;
@@ -21,7 +22,56 @@ fn watched(viewers: u64, seconds: u64) -> History {
 }
 
 fn sum(nodes: &[&History]) -> Value {
-    json!(api::sum(nodes.iter().map(|node| node.streams[&cam()].clone())))
+    json!(api::sum(nodes.iter().map(|node| api::share(node, &History::default(), &cam()))))
+}
+
+/// A node's own history, and its copies.
+type Node = (History, History);
+
+fn sum_with_copies(nodes: &[&Node]) -> Value {
+    json!(api::sum(nodes.iter().map(|(own, copied)| api::share(own, copied, &cam()))))
+}
+
+/// Has `origin` copy the step with this number, counted from the start.
+fn copy(origin: &mut Node, others: &[&Node], number: u32) {
+    let report = |(own, copied): &Node| StepReport::new(own, copied, step_at(START) + number);
+    let reports = others.iter().copied().chain([&*origin]).map(report).collect();
+    copies::store(&mut origin.1, reports);
+}
+
+/// An owner with three viewers for 20 s, and an origin with one viewer for 30 s that has copied 20 s.
+fn owner_and_origin() -> (Node, Node) {
+    let (mut owner, mut origin) =
+        ((watched(3, 20), History::default()), (watched(1, 30), History::default()));
+    owner.0.add_publisher(&cam(), START, PublisherStep { bitrate: 7, problems: 1 });
+    for number in [0, 1, 1] {
+        copy(&mut origin, &[&owner], number);
+    }
+    (owner, origin)
+}
+
+#[test]
+fn copies_count_nothing_twice_and_stand_in_for_a_lost_node() {
+    let (owner, origin) = owner_and_origin();
+    let all = sum(&[&owner.0, &origin.0]);
+    assert_eq!([&all["watch_seconds"], &all["points"][0]["publisher"]["bitrate"]], [90, 7]);
+    assert_eq!(sum_with_copies(&[&owner, &origin]), all);
+    assert_eq!(sum_with_copies(&[&origin]), all);
+}
+
+#[test]
+fn a_restarted_origin_gets_the_past_from_another_and_forgets_it_after_an_hour() {
+    let (owner, origin) = owner_and_origin();
+    assert_eq!(StepReport::new(&origin.0, &origin.1, 0).oldest, Some(step_at(START)));
+    let mut restarted = Node::default();
+    for number in [2, 1, 0] {
+        copy(&mut restarted, &[&origin], number);
+    }
+    assert_eq!(sum_with_copies(&[&restarted]), sum(&[&owner.0, &origin.0]));
+    restarted.1.forget_old(step_at(START) + STEPS + 1, |_| false);
+    assert_eq!(sum_with_copies(&[&restarted])["watch_seconds"], 10);
+    restarted.1.forget_old(step_at(START) + STEPS + 2, |_| false);
+    assert!(restarted.1.streams.is_empty());
 }
 
 #[test]

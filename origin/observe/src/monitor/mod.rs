@@ -31,12 +31,14 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(crate) struct Monitor {
-    context: Arc<Context>,
+    pub(crate) context: Arc<Context>,
     probes: Probes,
     webhooks: Arc<Webhooks>,
     pub(crate) quality: Arc<Quality>,
     publishers: Mutex<HashMap<StreamName, (SessionId, PublisherHealth)>>,
     pub(crate) history: Mutex<History>,
+    /// An origin's copy of the whole cluster's. Locked after `history`.
+    pub(crate) copied_history: Mutex<History>,
     is_uplink_full: AtomicBool,
 }
 
@@ -55,6 +57,7 @@ impl Monitor {
             quality,
             publishers,
             history: Mutex::default(),
+            copied_history: Mutex::default(),
             is_uplink_full,
         })
     }
@@ -89,9 +92,12 @@ impl Monitor {
         self.is_uplink_full.load(Ordering::Relaxed)
     }
 
+    pub(crate) fn now_ms(&self) -> u64 {
+        (self.context.clock.now().micros() / 1_000) as u64
+    }
+
     fn extend_history(&self) {
-        let (now, mut history) =
-            ((self.context.clock.now().micros() / 1_000) as u64, self.history.lock());
+        let (now, mut history) = (self.now_ms(), self.history.lock());
         if !history.is_due(now) {
             return;
         }
