@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { after, afterEach, before, test } from 'node:test';
-import { startCluster, startNode } from '../lib/node.mjs';
+import { ports, startCluster, startNode } from '../lib/node.mjs';
 import { call, must } from '../lib/operator.mjs';
 import { Program } from '../lib/processes.mjs';
 import { checksums, scratchFolder, serve } from '../lib/services.mjs';
@@ -11,7 +11,7 @@ import { until } from '../lib/wait.mjs';
 const folder = scratchFolder();
 const FILE = `${folder}/headwater.toml`;
 const ENV = {
-  RUST_LOG: 'info,headwater_record::recordings=debug',
+  RUST_LOG: 'info,headwater_record::recordings=debug,headwater_observe::history=debug',
   HEADWATER_RECORDING__FOLDERS: folder,
   // A busy machine must not cause an election in the middle of a change.
   HEADWATER_CLUSTER__ELECTION_MIN: '1500ms',
@@ -22,6 +22,7 @@ const ENV = {
   // A stream outlives its owner until the test publishes it again.
   HEADWATER_INGEST__RECONNECT_WINDOW: '1m',
 };
+const VIDEO = '-re -f lavfi -i testsrc2=size=160x90:rate=10 -c:v libx264 -preset ultrafast -g 10';
 const running = [];
 let origins, relay;
 
@@ -54,10 +55,10 @@ function ffmpeg(name, words) {
 }
 
 async function publish(t, node, stream) {
-  const video = '-re -f lavfi -i testsrc2=size=160x90:rate=10 -c:v libx264 -preset ultrafast -g 10';
-  const encoder = ffmpeg(stream.replace('/', '-'), `${video} -f flv rtmp://127.0.0.1:${node.ports.rtmp}/${stream}`);
+  const encoder = ffmpeg(stream.replace('/', '-'), `${VIDEO} -f flv rtmp://127.0.0.1:${node.ports.rtmp}/${stream}`);
   t.after(() => encoder.kill());
   await node.live(stream);
+  return encoder;
 }
 
 /** Publishes a recorded stream at `owner`, and returns how to switch and to list its recordings at `asked`. */
@@ -173,6 +174,61 @@ test('the next owner finishes a recording that was turned off while its stream h
   assert.equal((await recorded()).id, id);
   await publish(t, next, 'live/orphan');
   assert.equal((await finished()).id, id);
+});
+
+test('a drained origin hands its camera over, and keeps a source that dials it', async (t) => {
+  const [asked] = await thaw();
+  await publish(t, asked, 'live/feed');
+  const port = await ports();
+  const sources = {
+    called: `srt://127.0.0.1:${asked.ports.srt}?streamid=read:live/feed`,
+    dialled: `srt://127.0.0.1:${port}?mode=listener`,
+  };
+  for (const [id, from] of Object.entries(sources)) {
+    await api(asked, `PUT settings/pull/${id}`, { stream: `cam/${id}`, from });
+    t.after(() => api(asked, `DELETE settings/pull/${id}`));
+  }
+  const states = async (id) => (await api(asked, `GET cluster/sources?stream=cam/${id}`)).sources;
+  await until('an origin listens', async () => (await states('dialled')).some(({ state }) => state === 'connecting'));
+  const sender = ffmpeg('sender', `${VIDEO} -f mpegts srt://127.0.0.1:${port}?connect_timeout=30000`);
+  t.after(() => sender.kill());
+  const puller = async (id) => (await states(id)).find(({ state }) => state === 'connected')?.node;
+  const [called, dialled] = await Promise.all(
+    Object.keys(sources).map((id) => until(`${id} is pulled`, () => puller(id))),
+  );
+  const publisher = async () => (await api(asked, 'GET cluster/streams/cam/dialled')).publisher.since;
+  const since = await until('it is published', publisher);
+
+  for (const node of new Set([called, dialled])) {
+    await api(asked, `PUT cluster/nodes/${node}/drain`);
+    t.after(() => api(asked, `DELETE cluster/nodes/${node}/drain`));
+  }
+  await until('another origin has the stream', async () => {
+    const { node, state } = await api(asked, 'GET cluster/streams/cam/called');
+    return state === 'live' && ![called, dialled].includes(node);
+  });
+  assert.deepEqual([await puller('dialled'), await publisher()], [dialled, since]);
+});
+
+test('a stream’s last hour outlasts its owner, and then the origins that had copied it', async (t) => {
+  const [other, owner] = await thaw();
+  const points = async (node) => (await api(node, 'GET streams/live/charted/-/history')).points;
+  const encoder = await publish(t, owner, 'live/charted');
+  const [{ time }] = await until('it is measured', async () => (await points(owner)).length > 0 && points(owner));
+  await encoder.kill();
+  const hasStep = async (node) => (await points(node)).some((point) => point.time === time && point.publisher);
+  const line = `copied step=${time / 10_000} unreachable=[]`;
+  const copied = (node) => until(`${node.name} has copied it`, () => hasLogged(node, line), 60_000);
+
+  await Promise.all(origins.map(copied));
+  await owner.program.kill();
+  assert.ok(await hasStep(other));
+  await owner.restart();
+  await copied(owner);
+  const rest = origins.filter((node) => node !== owner);
+  await Promise.all(rest.map(({ program }) => program.kill()));
+  t.after(() => Promise.all(rest.map((node) => node.restart())));
+  assert.ok(await hasStep(owner));
 });
 
 test('a relay keeps its audit entries and webhook events until an origin is back', async (t) => {

@@ -84,6 +84,7 @@ impl Sources {
         };
         let result = tokio::select! {
             result = pull => result,
+            () = self.drained(stream), if !srt::is_dialled(&connection.remote.url) => Ok(()),
             () = unwatched, if when != When::Always => Ok(()),
             () = dormancy::follow_use(self, connection), if when == When::Always => Ok(()),
         };
@@ -92,6 +93,21 @@ impl Sources {
                 || matches!(error.downcast_ref(), Some(PushError::Ended(_)))
         };
         result.or_else(|error| if has_yielded(&error) { Ok(()) } else { Err(error) })
+    }
+
+    /// Waits until this node drains, and another origin can take the source over.
+    async fn drained(&self, stream: &StreamName) {
+        let (node, mut views) = (self.context.cluster.node(), self.context.cluster.view());
+        loop {
+            let state = views.borrow_and_update().node(node).map(|record| record.state());
+            if state == Some(NodeState::Draining) && !self.pullers(stream).is_empty() {
+                tracing::info!(%stream, "this node drains, and leaves the source to another origin");
+                return;
+            }
+            if views.changed().await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        }
     }
 
     /// This node's place among the origins that can pull the stream. The order spreads streams over them.

@@ -14,6 +14,7 @@ use headwater_transcode::audio::aac_recoder;
 use super::feed::{Feed, Fit, Needs};
 use super::frames::Frames;
 use super::{Connection, Denied, Sources, TIMEOUT, dial};
+use crate::remote_url::{RemoteProtocol, RemoteUrl};
 
 /// Time for a target to read the last packets after they are due.
 const DELIVERY_MARGIN: Duration = Duration::from_millis(250);
@@ -26,10 +27,20 @@ fn failure(error: RemoteError) -> anyhow::Error {
     }
 }
 
+fn settings_of(url: &RemoteUrl) -> anyhow::Result<RemoteSettings> {
+    let query = url.after_host().split_once('?').unwrap_or_default().1;
+    RemoteSettings::parse(query).map_err(|rule| anyhow!("in the URL, {rule}"))
+}
+
+/// Whether the other side dials this node's address, as it does for a listener or a rendezvous.
+pub(super) fn is_dialled(url: &RemoteUrl) -> bool {
+    url.protocol() == RemoteProtocol::Srt
+        && settings_of(url).is_ok_and(|settings| !settings.is_caller())
+}
+
 async fn open(connection: &Connection) -> anyhow::Result<Remote> {
     let url = &connection.remote.url;
-    let query = url.after_host().split_once('?').unwrap_or_default().1;
-    let settings = RemoteSettings::parse(query).map_err(|rule| anyhow!("in the URL, {rule}"))?;
+    let settings = settings_of(url)?;
     let port = url.url().port().context("the URL needs a port, as in srt://HOST:9000")?;
     Remote::open(dial::resolve(url.url(), port).await?[0], settings).await.map_err(failure)
 }

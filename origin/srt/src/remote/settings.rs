@@ -31,6 +31,13 @@ pub struct RemoteSettings {
 }
 
 impl RemoteSettings {
+    /// Whether this side alone opens the connection, so that the other need not know its address.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_caller(&self) -> bool {
+        self.role == Role::Caller
+    }
+
     /// Reads what follows a URL's `?`. Options that tune only libsrt are ignored.
     ///
     /// # Errors

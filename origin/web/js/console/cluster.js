@@ -32,7 +32,7 @@ function askToDrain(node) {
   ask(`Drain ${node.name}?`, {
     content: [
       note(
-        'The node refuses new publishers, and tells load balancers that it is not ready. Its sessions go on, and the built-in player moves to other nodes.',
+        'The node refuses new publishers, and tells load balancers that it is not ready. Its cameras move to other origins, with a pause of a few seconds. Its other sessions go on, and the built-in player moves to other nodes.',
       ),
       !hasOtherOrigin && banner('warn', 'No other origin is up, so the cluster will refuse all new publishers.'),
     ],
