@@ -123,6 +123,11 @@ pub trait List: Section + Plain + Default + Clone + PartialEq {
         None
     }
 
+    /// What is lost, perhaps unnoticed, when a stored one that was `old` becomes this.
+    fn warnings_of_change(&self, _old: &Self) -> Vec<String> {
+        Vec::new()
+    }
+
     fn streams(&self) -> Selection<'_> {
         Selection::default()
     }

@@ -14,6 +14,7 @@ pub trait Entry: Section + Plain {
     fn selection(&self) -> Selection<'_>;
     fn relay_part(&self) -> Option<Box<dyn Entry>>;
     fn conflict_with(&self, other: &dyn Entry) -> Option<String>;
+    fn warnings_of_replacing(&self, old: &dyn Entry) -> Vec<String>;
     fn validate_alone(&self, warnings: &mut Vec<String>) -> Result<(), String>;
     /// Checks that a node with this file may apply it.
     fn fits(&self, file: &Tree) -> Result<(), String>;
@@ -30,6 +31,11 @@ impl<T: List> Entry for T {
 
     fn conflict_with(&self, other: &dyn Entry) -> Option<String> {
         self.conflict((other as &dyn Any).downcast_ref()?)
+    }
+
+    fn warnings_of_replacing(&self, old: &dyn Entry) -> Vec<String> {
+        let old = (old as &dyn Any).downcast_ref();
+        old.map(|old| self.warnings_of_change(old)).unwrap_or_default()
     }
 
     fn validate_alone(&self, warnings: &mut Vec<String>) -> Result<(), String> {

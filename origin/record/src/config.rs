@@ -73,6 +73,27 @@ impl List for Record {
         differs.then(|| "sections with the same `to` need the same `options`".into())
     }
 
+    fn warnings_of_change(&self, old: &Self) -> Vec<String> {
+        let is_dropped = |old: &&StreamGlob| !self.streams.iter().any(|new| new.covers(old));
+        let dropped: Vec<_> =
+            old.streams.iter().filter(is_dropped).map(StreamGlob::as_str).collect();
+        let mut warnings = Vec::new();
+        if !dropped.is_empty() {
+            warnings.push(format!(
+                "streams: this entry no longer covers all of {}, so it no longer lists their \
+                 recordings. To keep those, add an entry for them with the same storage, and turn it off",
+                dropped.join(", ")
+            ));
+        }
+        if let Some(to) = old.to.as_ref().filter(|_| self.to != old.to) {
+            warnings.push(format!(
+                "to: the recordings in {to} are no longer listed or played: move their files to the \
+                 new place, or change it back"
+            ));
+        }
+        warnings
+    }
+
     fn streams(&self) -> Selection<'_> {
         Selection::matching(&self.streams)
     }
@@ -233,5 +254,28 @@ fn options(key: &str, record: &Record, findings: &mut Findings) {
         let is_repeated = options[..index].iter().any(|(earlier, _)| earlier == name);
         findings.warn_if(is_repeated, key, format!("has {name} twice, and only the last counts"));
         findings.warn_if(value.is_empty(), key, format!("{name} is empty: remove it, or set it"));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn record(streams: &str, to: &str) -> Record {
+        let toml = format!("[[record]]\nstreams = [{streams}]\nto = '{to}'");
+        Tree::parse(&[SCHEMA], &toml).unwrap().list::<Record>()[0].clone()
+    }
+
+    #[test]
+    fn a_change_that_hides_recordings_is_warned_of() {
+        let old = record("'cam/*', 'hall'", "s3://old");
+        let warnings = |streams, to| record(streams, to).warnings_of_change(&old).join("\n");
+        for streams in ["'hall', 'cam/*'", "'cam/**', 'hall', 'more'", "'**'"] {
+            assert_eq!(warnings(streams, "s3://old"), "");
+        }
+        for streams in ["'cams/*', 'hall'", "'cam/gate', 'hall'"] {
+            assert!(warnings(streams, "s3://old").contains("all of cam/*, so"), "{streams}");
+        }
+        assert!(warnings("'**'", "s3://new").starts_with("to: the recordings in s3://old are"));
     }
 }

@@ -55,10 +55,15 @@ pub(crate) fn check(record: &Record, file: &Tree) -> Result<(), String> {
         !to.contains("://file:") && folder.components().all(|part| part != Component::ParentDir);
     let real = resolve(folder).filter(|_| is_plain);
     let is_below = |root: PathBuf| real.as_ref().is_some_and(|real| real.starts_with(root));
-    if roots(file).iter().filter_map(|root| resolve(root)).any(is_below) {
+    let roots = roots(file);
+    if roots.iter().filter_map(|root| resolve(root)).any(is_below) {
         return Ok(());
     }
-    Err("to: the API may record to a bucket, or below a folder that `folders` in [recording] of the configuration file names".into())
+    let allowed: String =
+        roots.iter().map(|root| format!(", or a folder below {}", root.display())).collect();
+    Err(format!(
+        "to: use a bucket{allowed}. To allow this folder, add it to [recording] folders in every origin's configuration file"
+    ))
 }
 
 /// Follows the links in the part of the path that exists.

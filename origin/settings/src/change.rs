@@ -109,6 +109,9 @@ impl Change {
             let entry;
             (entry, warnings) = check_as_in_file((&catalog.file, schemas), section, &values)?;
             warnings.extend(self.check_beside_others(catalog, list, (&*entry, rank))?);
+            if let Some(old) = old.as_ref().and_then(|old| old.entry.as_deref()) {
+                warnings.extend(entry.warnings_of_replacing(old));
+            }
             if old.as_ref().is_some_and(|old| old.rank == rank && old.values() == values) {
                 return Ok(Plan { new: old.clone(), old, warnings, writes: Writes::new() });
             }

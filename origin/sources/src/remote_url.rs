@@ -155,7 +155,7 @@ impl fmt::Debug for RemoteUrl {
 impl Value for RemoteUrl {
     const SECRET: bool = true;
     fn allowed() -> String {
-        "a URL with rtsp(s), srt, rtmp(s), http(s) or whep(s) for a source, and with rtmp(s), srt or whip(s) for a target; in a password, write # / ? as %23 %2F %3F".into()
+        "a URL with rtsp(s), srt, rtmp(s), http(s) or whep(s) for a source, and with rtmp(s), srt or whip(s) for a target".into()
     }
     fn read(input: Input<'_>) -> Option<Self> {
         Self::parse(input.text()?)

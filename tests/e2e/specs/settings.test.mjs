@@ -212,11 +212,36 @@ test('entries that are turned off keep their secrets and their recordings', asyn
   assert.equal((await recordings())[1].id, finished.id);
 });
 
+test('the last origin keeps its camera while it drains', async () => {
+  const publishedSince = async () => (await api('GET streams/cam/gate')).publisher.since;
+  const [since, drain] = [await publishedSince(), `cluster/nodes/id:${(await api('GET cluster')).this}/drain`];
+  await api(`PUT ${drain}`);
+  const drainedAt = Date.now();
+  await until('it is still recorded', async () => Date.parse((await recordings())[0].end) > drainedAt + 1000);
+  await api(`DELETE ${drain}`);
+  assert.equal(await publishedSince(), since);
+});
+
+/** Waits until the first origin has finished a recording that the API does not list. */
+function uploaded(id) {
+  const finished = new RegExp(`a recording is finished.*${id}`);
+  return until('it is uploaded', () => finished.test(fs.readFileSync(origins[0].program.logPath, 'utf8')));
+}
+
+test('a change that hides recordings says so, and they return when it is undone', async () => {
+  const [{ id }] = await recordings();
+  const { warnings } = await api('PATCH settings/record/gate', { streams: 'cam/gaet' });
+  assert.match(warnings.join(), /no longer covers all of cam\/gate/);
+  await uploaded(id);
+  await api('PATCH settings/record/gate', { streams: 'cam/gate' });
+  await until('a new one has begun', async () => (await recordings())[0].id !== id);
+  assert.equal((await recordings())[1].id, id);
+});
+
 test('deleting its entry finishes a recording', async () => {
   const [entry, [{ id }]] = [await api('GET settings/record/gate'), await recordings()];
   await api('DELETE settings/record/gate');
-  const finished = new RegExp(`a recording is finished.*${id}`);
-  await until('it is uploaded', () => finished.test(fs.readFileSync(origins[0].program.logPath, 'utf8')));
+  await uploaded(id);
   await api('PUT settings/record/gate', { ...entry, automatic: false });
   assert.equal((await recordings())[0].state, 'finished');
 });
