@@ -195,6 +195,7 @@ test('a stream’s page has its health, charts, countries and tree, also at anot
   }
   await other.sees('Germany');
   await other.page.locator('.tree .owner', { hasText: 'console-1' }).waitFor();
+  await other.page.locator('.tree .owner', { hasText: /[1-9][\d.]* [kM]b\/s/ }).waitFor();
   await other.page.locator('.thumbnail img[src]').waitFor();
   await other.check('stream');
   await other.page.route(/api\/v1\/.*history/, async (route) => {
@@ -231,6 +232,9 @@ test('a camera and a restream show why they fail, and connect once they are corr
   await ops.row(STREAM, 'The restream partner fails').waitFor();
   await ops.follow('cam/gate');
   await ops.sees('The camera fails');
+  await ops.follow('Check its camera');
+  await ops.button('Edit cam/gate').waitFor();
+  assert.equal(await ops.row().count(), 1);
   await ops.follow('Cameras and restreams');
 
   await ops.press('Edit partner');
@@ -238,6 +242,7 @@ test('a camera and a restream show why they fail, and connect once they are corr
   await ops.confirm('Save');
   await outside.live('live/copy');
   await ops.press('Edit cam/gate');
+  await ops.check('edit-camera');
   await ops.fill({ Address: `srt://127.0.0.1:${outside.ports.srt}?streamid=read:live/copy` });
   await ops.confirm('Save');
   for (const name of ['cam/gate', 'partner']) await ops.row(name, /Connected on/).waitFor();
@@ -385,7 +390,7 @@ test('a node is drained and taken back, and the audit log says by whom', async (
   await ops.row('Create token', MARKUP).waitFor();
   await ops.check('audit');
   await ops.press('Older');
-  await ops.row('Put setting', 'record/events').waitFor();
+  await ops.row('Store setting', 'record/events').waitFor();
   await ops.fill({ 'Search the log': 'partner' });
   await ops.row('Delete setting', 'push/partner').waitFor();
   assert.doesNotMatch(await ops.page.content(), /-secret/);
@@ -586,6 +591,7 @@ test('the console says when nodes are gone, the quorum is lost, and its own node
   await ops.confirm('Cancel');
   await origins[0].program.kill();
   await ops.isAlerted('The node cannot be reached');
+  assert.equal(await ops.page.getByRole('alert').getByRole('link').count(), 0, 'no dead node is offered');
   await ops.check('unreachable');
   await Promise.all(origins.map((origin) => origin.restart()));
   await ops.page.getByRole('alert').first().waitFor({ state: 'detached' });

@@ -15,6 +15,7 @@ function detailsOf({ details }) {
   if (!details.changes) return tags([...(details.sub ? [`for ${details.sub}`] : []), ...rightsOf(details)]);
   const changes = Object.entries(details.changes).map(([key, { from, to }]) => {
     const [before, after] = [from, to].map(valueText);
+    if (before && before === after) return [h('dt', {}, key), h('dd', {}, `${after} (its hidden part changed)`)];
     return [h('dt', {}, key), h('dd', {}, before && h('del', {}, before), before && after && ' → ', after)];
   });
   return h('dl', { class: 'values' }, changes);
@@ -23,7 +24,8 @@ function detailsOf({ details }) {
 /** @param {AuditEntry} entry */
 function auditRow(entry) {
   const { id, time, subject, address, node, operation, path } = entry;
-  const action = capitalized(operation.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`));
+  const words = operation.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
+  const action = capitalized(words.replace(/^put /, 'store ').replace(/^patch /, 'change '));
   return row(
     String(id),
     [dateTime(time), note(`on ${node}`)],

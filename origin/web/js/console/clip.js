@@ -119,7 +119,8 @@ export function clipEditor(recording, close) {
     download.hidden = preview.hidden = mistake !== null;
     if (mistake) return showNote(summary, mistake);
     download.href = addressOf(recording, 'mp4', span);
-    showNote(summary, span ? `A clip of ${lasted((span.to - span.from) / 1000)}.` : 'The whole recording.', '');
+    const extent = span ? `A clip of ${lasted((span.to - span.from) / 1000)}` : 'The whole recording';
+    showNote(summary, `${extent}. Any pause or outage is left out.`, '');
   }
 
   /** @param {HTMLInputElement} control */

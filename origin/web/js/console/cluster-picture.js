@@ -49,6 +49,8 @@ export function clusterPicture({ nodes }, available) {
   const sorted = nodes.toSorted((a, b) => a.role.localeCompare(b.role));
   const regions = new Set(sorted.map(({ region }) => region));
   const [bands, links, boxes] = /** @type {SVGElement[][]} */ ([[], [], []]);
+  const isOneRow = regions.size === 1 && nodes.length <= columns;
+  const trunk = isOneRow ? TRUNK + GAP + BOX.width / 2 : 2;
   let top = 0;
   for (const region of regions) {
     const members = sorted.filter((node) => node.region === region);
@@ -60,7 +62,7 @@ export function clusterPicture({ nodes }, available) {
     for (const [index, node] of members.entries()) {
       const x = TRUNK + GAP + (index % columns) * (BOX.width + GAP);
       const y = top + HEADING + Math.floor(index / columns) * ROW;
-      links.push(shape('path', { class: 'edge', d: `M2 ${HEADING}V${y}H${x + BOX.width / 2}` }));
+      links.push(shape('path', { class: 'edge', d: `M${trunk} ${HEADING}V${y}H${x + BOX.width / 2}` }));
       boxes.push(shape('g', { transform: `translate(${x} ${y + GAP})` }, box(node)));
     }
     top += height + GAP / 2;

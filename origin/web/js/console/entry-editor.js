@@ -25,15 +25,14 @@ const SOURCE_LABELS = {
   to: 'Address',
   when: 'Connect',
   token: 'Bearer token',
-  enabled: 'Turned on',
   fingerprint: 'Certificate fingerprint',
 };
 
 /**
- * The stream's name if the id was made from it, or else the id.
+ * The stream's name for a camera, or if the id was made from it. Otherwise the id.
  * @param {Entry} entry
  */
-const nameOf = (entry) => streamsOf(entry).find((stream) => idFor(stream) === entry.id) ?? entry.id;
+const nameOf = (entry) => streamsOf(entry).find((stream) => entry.stream || idFor(stream) === entry.id) ?? entry.id;
 
 /**
  * A description of the API, in which backticks mark code.
@@ -69,13 +68,15 @@ class KeyField {
    */
   constructor(key, entry, label = key.name) {
     this.key = key;
-    this.control = label === SOURCE_LABELS.when ? select(CONNECT_CHOICES) : controlFor(key);
+    const hasChoices = label === SOURCE_LABELS.when;
+    this.control = hasChoices ? select(CONNECT_CHOICES) : controlFor(key);
     this.control.name = key.name;
     this.rebase(entry?.[key.name]);
     this.element = field(label, this.control, [
-      described(key.description),
+      !hasChoices && described(key.description),
       key.type === 'list' && ' One on each line.',
       this.#stored.includes('<hidden>') && ' Leave it as it is to keep the secret, or enter the whole value anew.',
+      label === SOURCE_LABELS.from && ' A new address needs its user name and password too.',
     ]);
   }
 
@@ -110,7 +111,8 @@ class KeyField {
  */
 function fieldsOf({ name: section, keys, ordered }, entry) {
   const labels = entry && ['pull', 'push'].includes(section) ? SOURCE_LABELS : {};
-  const own = keys.filter(({ name }) => name !== 'id');
+  // A stored entry is turned off by its row's button, which says what follows.
+  const own = keys.filter(({ name }) => name !== 'id' && !(entry && name === 'enabled'));
   return (ordered ? [...own, ORDER] : own).map((key) => new KeyField(key, entry, labels[key.name]));
 }
 

@@ -17,6 +17,7 @@ import { button, emptyState, note, pageHead, pending, pill, row, table, unreacha
 /** @typedef {{id: string, direction: string, streams: string[], url: string, connections: Connection[], entry?: Entry, section?: Section}} Source */
 
 const CAUSES_SHOWN = 3;
+const BY_NAME = new Intl.Collator('en', { numeric: true });
 
 /**
  * The settings' entries with their connections. Without `admin`, only the connections are known.
@@ -102,6 +103,13 @@ export function failuresByStream(connections) {
   return failures;
 }
 
+/**
+ * Cameras before restreams, each by the name of its stream.
+ * @param {Source} a
+ * @param {Source} b
+ */
+const compare = (a, b) => BY_NAME.compare(a.direction, b.direction) || BY_NAME.compare(a.streams[0], b.streams[0]);
+
 /** @param {[string, Source]} keyed */
 function sourceRow([key, source]) {
   const { id, direction, streams, url, connections, entry, section } = source;
@@ -152,7 +160,7 @@ export function sourcesView() {
   function draw() {
     if (!sources) return;
     const found = sources.filter(([, source]) => isWanted(source));
-    found.sort(([, a], [, b]) => Number(b.id === newest) - Number(a.id === newest));
+    found.sort(([, a], [, b]) => Number(b.id === newest) - Number(a.id === newest) || compare(a, b));
     if (sources.length === 0)
       render(
         list,

@@ -6,9 +6,15 @@ import { h, render } from './dom.js';
 import { isRelay, session } from './session.js';
 import { banner } from './widgets.js';
 
+/** The other origins that this node reached when it last answered. */
+const otherOrigins = () =>
+  session.cluster.nodes.filter(
+    ({ id, role, state, connected }) =>
+      role === 'origin' && state !== 'down' && id !== session.cluster.this && (connected || isRelay()),
+  );
+
 function originLinks() {
-  const origins = session.cluster.nodes.filter(({ role, state }) => role === 'origin' && state !== 'down');
-  return origins.map(({ name, http }, index) => {
+  return otherOrigins().map(({ name, http }, index) => {
     const base = http.find((url) => /^https?:\/\//.test(url));
     return [
       index > 0 && ', ',
@@ -61,7 +67,7 @@ export function showFailure(error) {
       !isRefused &&
         session.cluster && [
           ' This page shows its last answer, and keeps trying.',
-          session.cluster.nodes.length > 1 && [' Every origin has the console: ', originLinks()],
+          otherOrigins().length > 0 && [' Try the console on another origin: ', originLinks()],
         ],
     ),
   );

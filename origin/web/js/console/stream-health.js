@@ -1,6 +1,6 @@
 // The tab with a stream's health: what its publisher sends, and what its viewers get.
 import { bitrate, lasted, milliseconds, number } from '../ui.js';
-import { get } from './api.js';
+import { get, queryOf } from './api.js';
 import { h, render } from './dom.js';
 import { capitalized, count, percent, protocolName } from './format.js';
 import { streamAddress } from './routes.js';
@@ -76,6 +76,17 @@ function publisherCard(stream) {
   );
 }
 
+/**
+ * @param {string} name
+ * @param {Connection[]} connections of this stream
+ */
+function noPublisherCard(name, connections) {
+  const remedy = connections.some(({ direction }) => direction === 'pull')
+    ? h('a', { href: `#/sources${queryOf({ search: name })}` }, 'Check its camera')
+    : h('a', { href: streamAddress(name, 'connect') }, 'Get what to paste into OBS');
+  return card('Publisher', note(['There is none now. ', remedy, '.']));
+}
+
 /** @param {Quality} quality */
 function playersCard({ viewers, reporting, startup_ms: startup, regions = {} }) {
   const lines = Object.entries(regions).map(([name, region]) =>
@@ -133,15 +144,7 @@ export function healthTab(name) {
     render(
       side,
       stream && publisherCard(stream),
-      stream === null &&
-        card(
-          'Publisher',
-          note([
-            'There is none now. ',
-            h('a', { href: streamAddress(name, 'connect') }, 'Get what to paste into OBS'),
-            '.',
-          ]),
-        ),
+      stream === null && noPublisherCard(name, sources),
       countriesCard(history),
       quality && quality.reporting > 0 && playersCard(quality),
     );

@@ -7,6 +7,10 @@ import { card, note } from './widgets.js';
 
 /** @import { Tree, TreeNode } from './types.js' */
 
+/** Other nodes' byte counts may be a second old, so a bitrate is averaged over several polls. */
+const SPAN_MIN_MS = 3000;
+const SPAN_MAX_MS = 15_000;
+
 /**
  * @param {TreeNode} node
  * @param {Tree} tree
@@ -31,15 +35,16 @@ export function treeCard(stream) {
   const drawing = h('div', { id: 'tree-drawing' });
   const element = card('Distribution tree', drawing);
   element.hidden = true;
-  /** @type {Map<number, {at: number, bytes: number}>} the previous poll, by node id */
+  /** @type {Map<number, {at: number, bytes: number}[]>} the last polls, by node id */
   const received = new Map();
 
   /** @param {TreeNode} node */
   function bitrateLabel({ id, coming }) {
-    const before = received.get(id);
     const now = { at: performance.now(), bytes: coming?.bytes ?? 0 };
-    received.set(id, now);
-    if (!before || before.bytes > now.bytes) return 'receiving';
+    const polls = (received.get(id) ?? []).filter(({ at, bytes }) => now.at - at < SPAN_MAX_MS && bytes <= now.bytes);
+    received.set(id, [...polls, now]);
+    const [before] = polls;
+    if (!before || now.at - before.at < SPAN_MIN_MS) return 'receiving';
     return bitrate(((now.bytes - before.bytes) * 8000) / (now.at - before.at));
   }
 
