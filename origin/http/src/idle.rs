@@ -41,6 +41,11 @@ impl Requests {
         self.state.lock().in_flight
     }
 
+    pub(crate) fn has_had_any(&self) -> bool {
+        let state = self.state.lock();
+        state.in_flight > 0 || state.idle_since.is_some()
+    }
+
     /// Time since the last request ended; `None` during a request and before the first.
     pub(crate) fn idle_for(&self, now: Instant) -> Option<Duration> {
         let since = self.state.lock().idle_since?;

@@ -22,6 +22,7 @@ pub mod problem;
 pub mod response_budget;
 pub mod server;
 mod service;
+mod socket;
 mod stall;
 mod tls;
 

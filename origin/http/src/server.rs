@@ -5,13 +5,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use headwater_access::Access;
 use headwater_live::listen;
 use headwater_live::share::ClientShare;
 use headwater_live::slots::{Idle, Open, Slots};
-use hyper_util::rt::{TokioExecutor, TokioTimer};
-use hyper_util::server::conn::auto;
 use socket2::SockRef;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -21,20 +18,13 @@ use tokio_util::sync::CancellationToken;
 pub use super::service::{HttpOptions, Local, Peer, Service};
 use crate::direct::{BodyFiles, Ended};
 use crate::guest::Guest;
-use crate::service::{CloseCause, HEADER_BYTES_MAX, ServerContext, ShutdownSignal};
+use crate::service::{CloseCause, ServerContext, ShutdownSignal};
+use crate::socket::Socket;
 use crate::{direct, early_errors, hyper_connection, tls};
 
 /// Files of popular segments, if descriptors are plentiful.
 pub const SEGMENT_FILES_MAX: usize = 64;
 
-/// Concurrent streams per HTTP/2 connection. A player uses about ten; a shared proxy opens more
-/// connections.
-const H2_STREAMS_MAX: u32 = 256;
-/// hyper's send buffer per HTTP/2 stream.
-const H2_QUEUE_BYTES: usize = 64 << 10;
-/// Keepalive pings on idle HTTP/2 connections.
-const H2_PING_INTERVAL: Duration = Duration::from_secs(20);
-const H2_PING_TIMEOUT: Duration = Duration::from_secs(20);
 /// This machine's connections beyond the limit, so that the operator can reach a full node.
 pub(crate) const OPERATOR_RESERVE: usize = 8;
 /// Grace period before an idle connection may be evicted, so that polling players keep theirs.
@@ -116,7 +106,6 @@ impl HttpServer {
         );
         let shutdown = Arc::new(ShutdownSignal::default());
         let mut tasks = JoinSet::new();
-        let builder = Arc::new(self.builder());
         let files = BodyFiles::new(self.limits.segment_files);
         let mut failures = 0_u64;
         loop {
@@ -148,7 +137,6 @@ impl HttpServer {
             }
             let idle = Idle::new();
             let connection = Connection {
-                builder: Arc::clone(&builder),
                 service: Arc::clone(&service),
                 shutdown: Arc::clone(&shutdown),
                 files: Arc::clone(&files),
@@ -195,30 +183,9 @@ impl HttpServer {
         }
         false
     }
-
-    fn builder(&self) -> auto::Builder<TokioExecutor> {
-        let mut builder = auto::Builder::new(TokioExecutor::new());
-        builder
-            .http1()
-            .timer(TokioTimer::new())
-            // `hyper_connection` closes idle connections before this fires.
-            .header_read_timeout(self.options.idle_timeout + self.options.header_timeout)
-            .max_buf_size(HEADER_BYTES_MAX as usize)
-            .half_close(false);
-        builder
-            .http2()
-            .timer(TokioTimer::new())
-            .max_concurrent_streams(H2_STREAMS_MAX)
-            .max_header_list_size(HEADER_BYTES_MAX)
-            .max_send_buf_size(H2_QUEUE_BYTES)
-            .keep_alive_interval(H2_PING_INTERVAL)
-            .keep_alive_timeout(H2_PING_TIMEOUT);
-        builder
-    }
 }
 
 struct Connection<S> {
-    builder: Arc<auto::Builder<TokioExecutor>>,
     service: Arc<S>,
     shutdown: Arc<ShutdownSignal>,
     files: Arc<BodyFiles>,
@@ -236,52 +203,38 @@ impl<S: Service> Connection<S> {
     }
 
     /// Serves on the direct path until a request is not plain, then with hyper.
-    async fn serve_plain(&self, stream: TcpStream) -> CloseCause {
-        match direct::serve(stream, self.peer, self.context(), &self.files).await {
-            Ended::Hyper(stream, unread) => {
-                let local = stream.local_addr().map(Local).ok();
-                // Boxed: most connections never need it.
-                Box::pin(hyper_connection::serve(
-                    stream,
-                    unread,
-                    self.peer,
-                    local,
-                    &self.builder,
-                    self.context(),
-                ))
-                .await
+    async fn serve_requests(&self, socket: Socket) -> CloseCause {
+        match direct::serve(socket, self.peer, self.context(), &self.files).await {
+            Ended::Hyper(socket, unread) => {
+                let local = socket.tcp.local_addr().map(Local).ok();
+                // Boxed: most connections by HTTP/1.1 never need it.
+                Box::pin(hyper_connection::serve(socket, unread, self.peer, local, self.context()))
+                    .await
             }
             Ended::Closed(cause) => cause,
         }
     }
 
-    async fn serve_tls(&self, config: Arc<ServerConfig>, stream: TcpStream) -> CloseCause {
-        let local = stream.local_addr().map(Local).ok();
+    /// Makes the TLS handshake. The error says why there is nothing to serve.
+    async fn accept_tls(
+        &self,
+        config: Arc<ServerConfig>,
+        stream: TcpStream,
+    ) -> Result<Socket, CloseCause> {
         let handshake = tls::accept(config, stream, self.guest.as_deref());
         let handshake = tokio::time::timeout(self.options.header_timeout, handshake);
         let handshake = tokio::select! {
             handshake = handshake => handshake,
-            () = self.shutdown.begun() => return CloseCause::Normal,
+            () = self.shutdown.begun() => return Err(CloseCause::Normal),
         };
         match handshake {
-            Ok(Ok(None)) => CloseCause::Normal,
-            Ok(Ok(Some(stream))) => {
-                hyper_connection::serve(
-                    stream,
-                    Bytes::new(),
-                    self.peer,
-                    local,
-                    &self.builder,
-                    self.context(),
-                )
-                .await
-            }
+            Ok(Ok(stream)) => stream.map(Socket::from).ok_or(CloseCause::Normal),
             Ok(Err(error)) => {
                 metrics::counter!("headwater_tls_handshake_failures_total", "protocol" => "https")
                     .increment(1);
-                CloseCause::Failed(error)
+                Err(CloseCause::Failed(error))
             }
-            Err(_) => CloseCause::HeaderTimeout,
+            Err(_) => Err(CloseCause::HeaderTimeout),
         }
     }
 
@@ -292,9 +245,13 @@ impl<S: Service> Connection<S> {
             tracing::debug!(%error, "cannot set TCP_NODELAY or TCP_USER_TIMEOUT");
         }
         let _open = Open::new(metrics::gauge!("headwater_http_connections"));
-        let cause = match self.tls.clone() {
-            Some(config) => Box::pin(self.serve_tls(config, stream)).await,
-            None => self.serve_plain(stream).await,
+        let socket = match self.tls.clone() {
+            Some(config) => Box::pin(self.accept_tls(config, stream)).await,
+            None => Ok(Socket { tcp: stream, tls: None }),
+        };
+        let cause = match socket {
+            Ok(socket) => self.serve_requests(socket).await,
+            Err(cause) => cause,
         };
         match cause {
             CloseCause::Normal => {}

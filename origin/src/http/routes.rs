@@ -22,7 +22,7 @@ use axum::{BoxError, Extension, Router};
 use bytes::Bytes;
 use headwater_access::Access;
 use headwater_access::request::HttpRequest;
-use headwater_hls::service::{HlsService, Reply, SharedWriter};
+use headwater_hls::service::{HlsBody, HlsService, Reply, SharedWriter};
 use headwater_live::share::{ClientShare, ClientSlot, ClientSlots};
 use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, ALT_SVC, HeaderValue, SERVER};
 use http::request::Parts;
@@ -33,6 +33,9 @@ use tower::ServiceExt as _;
 /// `Server` of every response.
 const SERVER_VALUE: HeaderValue =
     HeaderValue::from_static(concat!("headwater/", env!("CARGO_PKG_VERSION")));
+
+/// Media up to this size is sent in one piece.
+const JOINED_BYTES_MAX: u64 = 16 << 10;
 
 /// The service behind the listener.
 #[derive(Clone)]
@@ -133,7 +136,7 @@ impl Routes {
                 if let Some(growing) = self.hls.handle_growing(&request, peer.ip()) {
                     return growing.map(Body::new);
                 }
-                return self.hls.handle(&request, peer.ip()).await.map(Body::new);
+                return self.hls.handle(&request, peer.ip()).await.map(media_body);
             }
             let http =
                 HttpRequest { peer: peer.ip(), uri: request.uri(), headers: request.headers() };
@@ -149,8 +152,9 @@ impl Routes {
 
 impl Service for Routes {
     fn takes(&self, path: &str) -> bool {
-        // The direct path sends only responses of known length.
-        is_media(path) && !self.hls.is_growing(path) && !self.refuses_start(path)
+        // The direct path sends only responses of known length, and the same to every client.
+        let is_usual = !self.advertises_http3 && !self.refuses_start(path);
+        is_usual && is_media(path) && !self.hls.is_growing(path)
     }
 
     async fn answer(&self, request: &Request<()>, peer: SocketAddr) -> Reply {
@@ -178,6 +182,15 @@ impl Service for Routes {
 impl http3::Responder for Routes {
     async fn respond(&self, request: Request<Full<Bytes>>) -> Response {
         Self::respond(self, request).await
+    }
+}
+
+/// Each piece of a body takes a frame of HTTP/2, which costs more than copying a small one. An audio
+/// part has a piece for each packet.
+fn media_body(body: HlsBody) -> Body {
+    match body.rope() {
+        rope if rope.pieces().len() > 1 && rope.len() <= JOINED_BYTES_MAX => rope.to_bytes().into(),
+        _ => Body::new(body),
     }
 }
 

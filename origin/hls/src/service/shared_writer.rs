@@ -5,6 +5,7 @@
 //! partial write, for a pipelined request, or to fall back to the regular handler.
 
 use std::io;
+use std::sync::Arc;
 use std::task::Waker;
 use std::time::Instant;
 
@@ -13,9 +14,20 @@ use parking_lot::Mutex;
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedWriteHalf;
 
+/// Encrypts what is written to a connection. Neither method blocks: they fail with `WouldBlock`.
+#[doc(hidden)]
+pub trait Sealer: Send + Sync {
+    /// Takes as much as it can, and returns the count. Some of it may be left for [`Self::try_flush`].
+    fn try_write(&self, socket: &TcpStream, pieces: &[io::IoSlice<'_>]) -> io::Result<usize>;
+
+    /// Writes the rest of what it has taken.
+    fn try_flush(&self, socket: &TcpStream) -> io::Result<()>;
+}
+
 /// A connection's write half and the state of its waiting request.
 pub struct SharedWriter {
     write: OwnedWriteHalf,
+    sealer: Option<Arc<dyn Sealer>>,
     state: Mutex<State>,
 }
 
@@ -55,7 +67,14 @@ impl SharedWriter {
     /// Wraps a connection's write half.
     pub fn new(write: OwnedWriteHalf) -> Self {
         let state = State { status: Status::Idle, ticket: 0, waker: None };
-        Self { write, state: Mutex::new(state) }
+        Self { write, sealer: None, state: Mutex::new(state) }
+    }
+
+    /// Writes through `sealer`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sealed_by(self, sealer: Option<Arc<dyn Sealer>>) -> Self {
+        Self { sealer, ..self }
     }
 
     /// The underlying socket.
@@ -99,8 +118,8 @@ impl SharedWriter {
             return false;
         }
         // Ignore errors: the connection's task gets the same error when it writes the rest.
-        let sent = self.write.try_write(response).unwrap_or_default();
-        let complete = sent == response.len();
+        let sent = self.try_write(&[io::IoSlice::new(response)]).unwrap_or_default();
+        let complete = sent == response.len() && self.try_flush().is_ok();
         let outcome = if complete {
             WaitOutcome::Sent(now)
         } else {
@@ -157,10 +176,17 @@ impl SharedWriter {
 
     /// Writes as much as the socket accepts without blocking.
     pub fn try_write(&self, pieces: &[io::IoSlice<'_>]) -> io::Result<usize> {
-        match pieces {
-            [one] => self.write.try_write(one),
-            many => self.write.try_write_vectored(many),
+        match (&self.sealer, pieces) {
+            (Some(sealer), _) => sealer.try_write(self.stream(), pieces),
+            (None, [one]) => self.write.try_write(one),
+            (None, many) => self.write.try_write_vectored(many),
         }
+    }
+
+    /// Finishes earlier writes without blocking.
+    #[doc(hidden)]
+    pub fn try_flush(&self) -> io::Result<()> {
+        self.sealer.as_ref().map_or(Ok(()), |sealer| sealer.try_flush(self.stream()))
     }
 }
 

@@ -16,7 +16,6 @@ use headwater_hls::service::shared_writer::{SharedWriter, WaitOutcome};
 use http::Request;
 use socket2::SockRef;
 use tokio::io::{AsyncRead as _, ReadBuf};
-use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedReadHalf;
 use tokio::time::Instant;
 
@@ -25,6 +24,7 @@ use super::head::{self, HEAD_BYTES_MAX, Parsed};
 use super::outgoing::Outgoing;
 use super::timer::Timer;
 use crate::service::{CloseCause, ServerContext, Service};
+use crate::socket::{Socket, TlsSession};
 use crate::stall;
 
 /// Read buffer size. Most request heads are under 1 KiB.
@@ -35,16 +35,15 @@ const READ_BYTES: usize = 4 << 10;
 const COPIED_BYTES_MAX: usize = 8 << 10;
 
 /// How the direct path ended.
-#[derive(Debug)]
 pub(crate) enum Ended {
     Closed(CloseCause),
     /// hyper takes over, starting with these bytes.
-    Hyper(TcpStream, Bytes),
+    Hyper(Socket, Bytes),
 }
 
 /// Serves a connection while its requests are plain.
 pub(crate) async fn serve<S: Service>(
-    stream: TcpStream,
+    Socket { tcp, tls }: Socket,
     peer: SocketAddr,
     server: ServerContext<'_, S>,
     files: &Arc<BodyFiles>,
@@ -54,10 +53,12 @@ pub(crate) async fn serve<S: Service>(
     let head_deadline = Instant::now() + server.options.header_timeout;
     let sleep = pin!(tokio::time::sleep_until(head_deadline));
     let timer = Timer::new(sleep);
-    let (read, write) = stream.into_split();
-    let (writer, unread) = (Arc::new(SharedWriter::new(write)), Vec::new());
+    let (read, write) = tcp.into_split();
+    let writer = SharedWriter::new(write).sealed_by(tls.clone().map(|tls| tls as _));
+    let (writer, unread) = (Arc::new(writer), Vec::new());
     let mut connection = Connection {
         read,
+        tls,
         writer,
         unread,
         timer,
@@ -74,8 +75,11 @@ pub(crate) async fn serve<S: Service>(
             Err(cause) => break cause,
         }
     };
+    // These fail only if the client is gone, or does not read.
+    if let Some(tls) = &connection.tls {
+        let _ = tls.try_close(connection.writer.stream());
+    }
     if matches!(cause, CloseCause::Normal) {
-        // Fails only if the client is already gone.
         let _ = SockRef::from(connection.writer.stream()).shutdown(Shutdown::Write);
     }
     Ended::Closed(cause)
@@ -102,6 +106,7 @@ enum SharedWait {
 
 struct Connection<'a, S> {
     read: OwnedReadHalf,
+    tls: Option<Arc<TlsSession>>,
     writer: Arc<SharedWriter>,
     /// Bytes read but not consumed: a partial head, or pipelined requests.
     unread: Vec<u8>,
@@ -260,7 +265,7 @@ impl<S: Service> Connection<'_, S> {
             tokio::task::yield_now().await;
         };
         match read.reunite(write) {
-            Ok(stream) => Ended::Hyper(stream, unread),
+            Ok(tcp) => Ended::Hyper(Socket { tcp, tls: self.tls }, unread),
             // Unreachable: both halves belong to one stream.
             Err(error) => Ended::Closed(CloseCause::Failed(io::Error::other(error))),
         }
@@ -288,22 +293,27 @@ impl<S: Service> Connection<'_, S> {
 
     /// Appends available bytes to `unread`; 0 at end of stream.
     fn poll_read(&mut self, context: &mut Context<'_>) -> Poll<io::Result<usize>> {
+        if let Some(tls) = &self.tls {
+            return tls.poll_read(&mut self.read, context, |read| append(&mut self.unread, read));
+        }
         let mut buffer = [const { MaybeUninit::uninit() }; READ_BYTES];
         let mut buffer = ReadBuf::uninit(&mut buffer);
         ready!(Pin::new(&mut self.read).poll_read(context, &mut buffer))?;
-        self.unread.extend_from_slice(buffer.filled());
-        Poll::Ready(Ok(buffer.filled().len()))
+        Poll::Ready(Ok(append(&mut self.unread, buffer.filled())))
     }
 
     /// Whether unprocessed bytes have arrived. Reads the socket directly, since the runtime may not
     /// have seen its readiness yet.
     fn has_more(&mut self) -> io::Result<bool> {
         if self.unread.is_empty() {
-            let mut buffer = [0; READ_BYTES];
-            match (&*SockRef::from(self.writer.stream())).read(&mut buffer) {
-                Ok(count) => self.unread.extend(buffer.iter().take(count)),
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                Err(error) => return Err(error),
+            let (socket, mut buffer) = (SockRef::from(self.writer.stream()), [0; READ_BYTES]);
+            let mut take = |read: &[u8]| append(&mut self.unread, read);
+            let read = match &self.tls {
+                Some(tls) => tls.read(&mut &*socket, take),
+                None => (&*socket).read(&mut buffer).map(|count| take(&buffer[..count])),
+            };
+            if let Some(error) = read.err().filter(|it| it.kind() != io::ErrorKind::WouldBlock) {
+                return Err(error);
             }
         }
         Ok(!self.unread.is_empty())
@@ -339,7 +349,7 @@ impl<S: Service> Connection<'_, S> {
             head.extend_from_slice(one);
             body = &[];
         }
-        let file = self.files.request(reply.body().rope());
+        let file = self.tls.is_none().then(|| self.files.request(reply.body().rope())).flatten();
         let sent = self.send_all(Outgoing::new(&head, body).with_file(file.as_deref())).await;
         SCRATCH.set(head);
         sent
@@ -348,12 +358,17 @@ impl<S: Service> Connection<'_, S> {
     async fn send_all(&mut self, mut out: Outgoing<'_>) -> Result<(), CloseCause> {
         let (mut until, mut last) = (None, None);
         std::future::poll_fn(|context| {
-            while !out.is_done() {
-                match out.try_write(&self.writer) {
-                    Ok(0) => {
+            loop {
+                let written = match out.is_done() {
+                    true => self.writer.try_flush().map(|()| None),
+                    false => out.try_write(&self.writer).map(Some),
+                };
+                match written {
+                    Ok(None) => return Poll::Ready(Ok(())),
+                    Ok(Some(0)) => {
                         return Poll::Ready(Err(io::Error::from(io::ErrorKind::WriteZero).into()));
                     }
-                    Ok(bytes) => {
+                    Ok(Some(bytes)) => {
                         out.sent(bytes);
                         until = None;
                     }
@@ -375,10 +390,15 @@ impl<S: Service> Connection<'_, S> {
                     Err(error) => return Poll::Ready(Err(error.into())),
                 }
             }
-            Poll::Ready(Ok(()))
         })
         .await
     }
+}
+
+/// Returns how many bytes it has appended.
+fn append(unread: &mut Vec<u8>, read: &[u8]) -> usize {
+    unread.extend_from_slice(read);
+    read.len()
 }
 
 thread_local! {

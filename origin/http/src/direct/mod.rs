@@ -1,5 +1,5 @@
 //! The direct path for plain HTTP/1.1 playlist and media requests, thousands of which wait at once:
-//! a few hundred bytes per connection and one system call per message.
+//! a few hundred bytes per connection besides TLS, and one system call per message.
 //!
 //! At the first request that is not plain (see `head::read`), the connection moves to hyper for
 //! good.

@@ -28,7 +28,7 @@ pub(super) struct Outgoing<'a> {
 
 impl<'a> Outgoing<'a> {
     pub(super) fn new(head: &'a [u8], body: &'a [Bytes]) -> Self {
-        Self { head, body, file: None, pieces_sent: 0, offset: 0 }
+        Self { head, body, file: None, pieces_sent: head.is_empty().into(), offset: 0 }
     }
 
     /// Sends the body from its file, if it has one.

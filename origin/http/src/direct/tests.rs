@@ -1,6 +1,8 @@
 //! Loopback tests of the direct path and the handover to hyper.
 #![allow(clippy::disallowed_methods, reason = "tests: they measure how long something takes")]
 
+mod tls;
+
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
@@ -16,7 +18,7 @@ use hyper::body::Incoming;
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use parking_lot::Mutex;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -125,13 +127,17 @@ impl Running {
         let listen = SocketAddr::from(([127, 0, 0, 1], 0));
         let options =
             HttpOptions { listen, connections: 10, header_timeout, write_timeout, idle_timeout };
-        let server = HttpServer::bind(options).unwrap();
+        Self::of(HttpServer::bind(options).unwrap(), header_timeout)
+    }
+
+    /// `timeout` is that of queued requests.
+    fn of(server: HttpServer, timeout: Duration) -> Self {
         let address = server.address().unwrap();
         let echo = Arc::new(Echo {
             open: watch::channel(false).0,
             waiting: AtomicUsize::new(0),
             queued: Mutex::default(),
-            timeout: header_timeout,
+            timeout,
         });
         let (drain, force) = (CancellationToken::new(), CancellationToken::new());
         let server = tokio::spawn(server.run(Arc::clone(&echo), drain.clone(), force.clone()));
@@ -253,7 +259,7 @@ fn get(path: &str) -> String {
 }
 
 /// Reads until the input ends with `end`.
-async fn read_to(stream: &mut TcpStream, end: &str) -> String {
+async fn read_to(stream: &mut (impl AsyncRead + Unpin), end: &str) -> String {
     let mut all = Vec::new();
     let reading = async {
         while !all.ends_with(end.as_bytes()) {
