@@ -78,6 +78,7 @@ impl Fanout {
                 time: self.frame.wrapping_mul(3_000),
                 video: true,
                 playout_delay: None,
+                padding: 0,
             };
             let types = PayloadTypes { media: 96, rtx: Some(97), red: None };
             let mut budget = i64::MAX;

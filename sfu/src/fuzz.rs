@@ -35,7 +35,7 @@ pub fn fragment(text: &str) {
     }
 }
 
-/// Passes a datagram through demultiplexing, the TURN server and the SSRC filter.
+/// Passes a datagram through demultiplexing, the TURN server, the SSRC filter and the RTCP parser.
 pub fn datagram(bytes: &[u8]) {
     if let Some(ufrag) = binding_ufrag(bytes) {
         assert!(ufrag.len() < bytes.len());
@@ -50,6 +50,7 @@ pub fn datagram(bytes: &[u8]) {
     let mut ssrc_filter = SsrcFilter::default();
     assert!(ssrc_filter.open(&keys::provider(), Some(&keys)), "the keys are valid");
     ssrc_filter.admits(bytes);
+    assert!(crate::feedback::reports(bytes).count() <= bytes.len() / 4);
 }
 
 /// Packetizes an access unit as every codec. Payloads must stay within the size limit.

@@ -9,6 +9,7 @@
 
 mod api;
 mod bandwidth;
+mod batcher;
 #[doc(hidden)]
 pub mod bench;
 mod capacity;
@@ -24,6 +25,7 @@ mod error;
 mod event_channel;
 mod event_feed;
 mod fanout;
+mod feedback;
 mod frames;
 #[doc(hidden)]
 pub mod fuzz;

@@ -29,7 +29,7 @@ use crate::now::Now;
 use crate::packetize::LocalPackets;
 use crate::publisher::Publisher;
 use crate::sdp::{self, Direction, Fragment, Offer};
-use crate::ssrc_filter::{NewStream, SRTP_FIRST_BYTES, SsrcFilter};
+use crate::ssrc_filter::{NewStream, SRTP_FIRST_BYTES, SsrcFilter, is_rtcp};
 use crate::stats::{SessionCounters, SessionKind};
 use crate::viewer::{FrameView, Viewer};
 
@@ -268,6 +268,9 @@ impl Peer {
         data: &[u8],
         out: &mut Out<'_>,
     ) -> bool {
+        if self.receive_report(now, (tcp, source), data, out) {
+            return true;
+        }
         let protocol = if tcp { Protocol::Tcp } else { Protocol::Udp };
         if !self.ssrc_filter.admits(data) {
             crate::metrics::stray("unsealed", 1);
@@ -303,6 +306,23 @@ impl Peer {
         self.retry_consent(now, out);
         self.pump(now, out);
         self.authenticated
+    }
+
+    /// Handles RTCP that a viewer sends on its path, twenty times a second, without waking str0m.
+    /// Returns false for any other datagram.
+    fn receive_report(&mut self, now: Now, remote: Remote, data: &[u8], out: &mut Out<'_>) -> bool {
+        let Role::Viewer(viewer) = &mut self.role else { return false };
+        let is_usual = self.path == Some(remote) && self.state == State::Connected && is_rtcp(data);
+        if !is_usual || !viewer.receive_rtcp(data, now) {
+            return false;
+        }
+        self.counters.packets_in.fetch_add(1, Ordering::Relaxed);
+        self.counters.bytes_in.fetch_add(data.len() as u64, Ordering::Relaxed);
+        (self.last_heard, self.confirmed_at) = (now.instant, Some(now.instant));
+        if viewer.has_response(now) {
+            self.pump(now, out);
+        }
+        true
     }
 
     /// Declares a stream that str0m cannot map to an m-line itself, as it uses only SSRC and MID.
@@ -366,6 +386,12 @@ impl Peer {
             self.input(Input::Timeout(now.instant), now, out);
         }
         self.pump(now, out);
+    }
+
+    /// See [`Viewer::try_hold`].
+    pub(crate) fn try_hold(&mut self, view: FrameView<'_>, now: Now) -> bool {
+        let Role::Viewer(viewer) = &mut self.role else { return false };
+        viewer.try_hold(view, now.instant)
     }
 
     /// Passes a new frame of one of its tracks to the viewer.
@@ -530,8 +556,8 @@ impl Peer {
             Role::Viewer(viewer) => {
                 // A viewer has nothing to say on it.
                 viewer.events.channel.handle(&event);
-                if let Event::RawPacket(packet) = &event
-                    && let RawPacket::RtcpRx(feedback) = &**packet
+                if let Event::RawPacket(packet) = event
+                    && let RawPacket::RtcpRx(feedback) = *packet
                 {
                     viewer.feedback(feedback, now);
                 }

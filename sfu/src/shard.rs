@@ -32,7 +32,7 @@ use crate::reachability::Reachability;
 use crate::sdp::{self, Fragment, Offer};
 use crate::shared::{SessionEntry, Shared};
 use crate::stats::SessionCounters;
-use crate::viewer::Viewer;
+use crate::viewer::{FrameView, Viewer};
 
 /// Maximum addresses that a session may use per ICE generation. A peer that changes ports more
 /// often must restart ICE or reconnect.
@@ -239,6 +239,12 @@ impl Shard {
     /// Delivers a feed's event to the given subscribers.
     pub(crate) fn deliver(&mut self, event: &FeedEvent, subscribers: &[Subscriber], now: Now) {
         for (key, track_index) in subscribers {
+            if let FeedEvent::Frame(frame, packets) = event
+                && let Some(slot) = self.slots.get_mut(key)
+                && slot.peer.try_hold(FrameView { track_index: *track_index, frame, packets }, now)
+            {
+                continue;
+            }
             self.with_peer(*key, now, None, |peer, out| match event {
                 FeedEvent::Frame(frame, packets) => {
                     peer.push_frame(now, out, *track_index, frame, packets)

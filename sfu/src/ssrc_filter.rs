@@ -18,6 +18,12 @@ const REPORT_TYPES: std::ops::RangeInclusive<u8> = 64..=95;
 /// Chromium sends bandwidth probes on this SSRC before any media.
 const PROBES: u32 = 0;
 
+/// Whether a datagram is SRTCP, by its first two bytes.
+pub(crate) fn is_rtcp(datagram: &[u8]) -> bool {
+    let [first, second, ..] = datagram else { return false };
+    SRTP_FIRST_BYTES.contains(first) && REPORT_TYPES.contains(&(second & 0x7f))
+}
+
 /// The SSRCs accepted from one peer.
 #[derive(Default)]
 pub(crate) struct SsrcFilter {
@@ -45,7 +51,7 @@ impl SsrcFilter {
     /// Whether a datagram may be passed to str0m.
     pub(crate) fn admits(&mut self, packet: &[u8]) -> bool {
         let [first, second, ..] = packet else { return true };
-        if !SRTP_FIRST_BYTES.contains(first) || REPORT_TYPES.contains(&(second & 0x7f)) {
+        if !SRTP_FIRST_BYTES.contains(first) || is_rtcp(packet) {
             return true;
         }
         let Some(verifier) = &mut self.verifier else { return false };

@@ -18,14 +18,16 @@ use str0m::rtp::RtpWrite;
 use str0m::rtp::rtcp::{ReceptionReport, Rtcp, Twcc};
 
 use crate::bandwidth::Estimator;
+use crate::batcher::{Batcher, FrameSize};
 use crate::config::SfuConfig;
 use crate::down_track::DownTrack;
 use crate::egress::keys::SrtpKeys;
-use crate::egress::playout_delay::PlayoutDelay;
+use crate::egress::playout_delay::{PlayoutDelay, spare_micros};
 use crate::egress::stream::{Egress, FrameOut, Sent, Stream};
-use crate::egress::{Path, SendQueue, SrtpSender, rtcp};
+use crate::egress::{Path, SendQueue, SrtcpOpener, SrtpSender, rtcp};
 use crate::error::CloseReason;
 use crate::event_feed::{self, EventFeed};
+use crate::feedback;
 use crate::metrics;
 use crate::now::Now;
 use crate::pacer::Pacer;
@@ -46,6 +48,9 @@ const RESENDS_MAX: usize = 512;
 /// How long the first frame waits for the data channel, which takes three round trips to open.
 const CHANNEL_WAIT: Duration = Duration::from_millis(700);
 
+/// The playout delay is sent again once the mean hold of batches has changed by this much.
+const HOLD_CHANGE_MICROS: i64 = 15_000;
+
 /// A borrowed frame with its packets.
 #[derive(Clone, Copy)]
 pub(crate) struct FrameView<'a> {
@@ -60,6 +65,17 @@ impl FrameView<'_> {
         let (frame, packets) = (self.frame.clone(), Arc::clone(self.packets));
         Queued { track_index: self.track_index, frame, packets, progress }
     }
+
+    /// Adds the frame to a viewer's next batch.
+    fn hold(&self, batcher: &mut Batcher<Queued>, now: Instant) {
+        let size = FrameSize {
+            is_video: !matches!(self.frame.group.header().config.codec, Codec::Opus(_)),
+            packets: self.packets.payloads.len(),
+            payload_bytes: self.frame.frame().map_or(0, |frame| frame.payload.len()),
+        };
+        let progress = Progress { held_since: Some(now), ..Progress::default() };
+        batcher.push(self.queued(progress), size, now);
+    }
 }
 
 /// Send progress of a frame.
@@ -71,6 +87,9 @@ struct Progress {
     stamp: i64,
     /// For a backlog frame, its compressed time, shortly before the newest frame's.
     compressed: Option<WallTime>,
+    /// For a frame of a batch, when it arrived, and the padding that it gets.
+    held_since: Option<Instant>,
+    padding: u8,
 }
 
 struct Queued {
@@ -90,7 +109,13 @@ impl Queued {
 pub(crate) struct Viewer {
     config: Arc<SfuConfig>,
     down_tracks: Vec<DownTrack>,
+    /// Frames that wait for their batch, and then video that waits for the pacer.
+    batcher: Batcher<Queued>,
     queue: VecDeque<Queued>,
+    /// A batch has begun, and an ordinary frame needs nothing but a place in it.
+    is_collecting: bool,
+    /// The mean hold that the last playout delay allowed for.
+    announced_hold_micros: i64,
     /// SSRCs and sequence numbers to retransmit.
     nacked: Vec<(u32, u16)>,
     /// The CNAME of all its tracks.
@@ -102,6 +127,7 @@ pub(crate) struct Viewer {
     repair: Repair,
     /// Set once the viewer is connected.
     srtp: Option<SrtpSender>,
+    srtcp: Option<SrtcpOpener>,
     /// The viewer is connected and waiting for its backlog.
     needs_backlog: bool,
     /// The session must be closed so that the viewer renegotiates.
@@ -128,7 +154,10 @@ impl Viewer {
         Self {
             down_tracks: down_tracks.collect(),
             config,
+            batcher: Batcher::default(),
             queue: VecDeque::new(),
+            is_collecting: false,
+            announced_hold_micros: 0,
             nacked: Vec::new(),
             cname: format!("{seed:016x}"),
             origin: Origin::default(),
@@ -136,6 +165,7 @@ impl Viewer {
             estimator: None,
             repair: Repair::default(),
             srtp: None,
+            srtcp: None,
             needs_backlog: false,
             must_renegotiate: false,
             events: EventFeed::default(),
@@ -164,7 +194,7 @@ impl Viewer {
         if srtp.is_none() {
             return Err(CloseReason::no_keys());
         }
-        self.srtp = srtp;
+        (self.srtp, self.srtcp) = (srtp, keys.and_then(|keys| SrtcpOpener::new(crypto, keys)));
         for down_track in &mut self.down_tracks {
             down_track.open(rtc, &self.config, &self.cname);
         }
@@ -183,12 +213,30 @@ impl Viewer {
         self.awaits_channel_until = has_state.then(|| now.instant + CHANNEL_WAIT);
     }
 
+    /// Handles an SRTCP datagram. Returns false if it cannot be opened here; str0m then decides.
+    pub(crate) fn receive_rtcp(&mut self, datagram: &[u8], now: Now) -> bool {
+        let compound = self.srtcp.as_ref().and_then(|srtcp| srtcp.open(datagram));
+        let Some(compound) = compound else { return false };
+        feedback::reports(&compound).for_each(|report| self.feedback(report, now));
+        true
+    }
+
+    /// Whether feedback has left something for [`Self::pump`] to do. That of a clean link does not.
+    pub(crate) fn has_response(&self, now: Now) -> bool {
+        let has_limit = self.estimator.as_ref().is_some_and(|it| it.video_bitrate().is_some());
+        !self.nacked.is_empty()
+            || has_limit
+            || self.pacer.is_limited()
+            || self.batcher.is_due(now.instant)
+    }
+
     /// Handles RTCP from the viewer.
-    pub(crate) fn feedback(&mut self, feedback: &Rtcp, now: Now) {
+    pub(crate) fn feedback(&mut self, feedback: Rtcp, now: Now) {
         match feedback {
             Rtcp::Nack(nack) => {
                 metrics::feedback(SessionKind::Viewer, 1, 0);
                 self.counters.nacks.fetch_add(1, Ordering::Relaxed);
+                self.batcher.reported(true, now.instant);
                 for entry in nack.reports.iter() {
                     let more = (0..16).filter(|bit| entry.blp >> bit & 1 == 1);
                     let numbers = std::iter::once(0).chain(more.map(|bit| bit + 1));
@@ -217,6 +265,7 @@ impl Viewer {
         if let Some(stream) = &mut down_track.stream {
             stream.acknowledged();
         }
+        self.batcher.reported(block.fraction_lost > 0, now.instant);
         if let Some(loss) = loss.filter(|_| is_video || !has_video) {
             self.counters.loss_per_mille.store(loss, Ordering::Relaxed);
             self.counters.reports.fetch_add(1, Ordering::Relaxed);
@@ -253,10 +302,10 @@ impl Viewer {
     }
 
     /// Updates the bandwidth estimate from transport-wide feedback.
-    fn estimate(&mut self, report: &Twcc, now: Instant) {
+    fn estimate(&mut self, report: Twcc, now: Instant) {
         let Some(estimator) = &mut self.estimator else { return };
         // Any instant serves as the zero of the viewer's clock.
-        let packets = report.clone().into_iter(now, estimator.next_number().into());
+        let packets = report.into_iter(now, estimator.next_number().into());
         let micros = |at: Instant| at.saturating_duration_since(now).as_micros() as i64;
         let packets =
             packets.take(REPORTED_PACKETS_MAX).map(|(number, _, at)| (*number, at.map(micros)));
@@ -266,6 +315,7 @@ impl Viewer {
         if *self.counters.video_estimate.borrow() != estimate {
             self.counters.video_estimate.send_replace(estimate);
         }
+        self.batcher.reported(sample.lost > 0, now);
         self.repair(sample, now);
     }
 
@@ -311,9 +361,14 @@ impl Viewer {
     pub(crate) fn switch_track(&mut self, track_index: usize, track: Track) {
         let Some(down_track) = self.down_tracks.get_mut(track_index) else { return };
         down_track.switch_track(track);
-        // A partly sent frame must be completed.
-        self.queue.retain(|queued| queued.track_index != track_index || queued.progress.sent > 0);
+        self.drop_unsent(track_index);
         self.needs_backlog = self.srtp.is_some();
+    }
+
+    /// Drops a track's waiting frames. One that is partly sent must be completed.
+    fn drop_unsent(&mut self, track_index: usize) {
+        self.batcher.retain(|held| held.track_index != track_index);
+        self.queue.retain(|queued| queued.track_index != track_index || queued.progress.sent > 0);
     }
 
     /// Turns keyframe-only mode on from the next keyframe, or off from the last one.
@@ -323,11 +378,11 @@ impl Viewer {
             return;
         }
         down_track.waits_for_keyframe = true;
-        self.queue.retain(|queued| queued.track_index != track_index || queued.progress.sent > 0);
         if !keyframes_only {
             down_track.restart = true;
             self.needs_backlog = self.srtp.is_some();
         }
+        self.drop_unsent(track_index);
     }
 
     /// Queues the backlog: the frames from the newest independent group to the live edge. Requests
@@ -352,13 +407,14 @@ impl Viewer {
         }
         if restart {
             down_track.clock.change_track();
-            self.queue
-                .retain(|queued| queued.track_index != track_index || queued.progress.sent > 0);
         }
         down_track.waits_for_keyframe = down_track.keyframes_only;
         down_track.replay.backlog_sent();
         tracing::debug!(track = %down_track.track.name(), frames = backlog.len(),
             "a viewer starts with the newest group");
+        if restart {
+            self.drop_unsent(track_index);
+        }
         let newest = backlog.last().and_then(|(frame, _)| wall_time(frame));
         let oldest = backlog.first().and_then(|(frame, _)| wall_time(frame));
         let micros = newest.zip(oldest).map_or(0, |(newest, oldest)| newest.micros_since(oldest));
@@ -409,6 +465,10 @@ impl Viewer {
     pub(crate) fn skip(&mut self) {
         let dropped = self.queue.len() as u64;
         self.queue.clear();
+        // They would follow a gap.
+        self.batcher.retain(|held| {
+            !self.down_tracks.get(held.track_index).is_some_and(DownTrack::is_video)
+        });
         for down_track in &mut self.down_tracks {
             if down_track.is_video() && !down_track.waits_for_keyframe {
                 down_track.waits_for_keyframe = true;
@@ -440,6 +500,55 @@ impl Viewer {
         }
     }
 
+    /// Adds an ordinary frame to the batch that has begun. If this returns false, the frame must go
+    /// to [`Self::pump`]. It touches little of the viewer's state, which is rarely in the cache.
+    pub(crate) fn try_hold(&mut self, view: FrameView<'_>, now: Instant) -> bool {
+        let is_ordinary = |frame: &FrameRef| {
+            let is_audio = matches!(frame.group.header().config.codec, Codec::Opus(_));
+            let is_delta = frame.frame().is_some_and(|frame| !frame.keyframe);
+            (is_audio || is_delta) && frame.index > 0 && !frame.group.has_events()
+        };
+        let holds = self.is_collecting && !self.batcher.is_due(now) && is_ordinary(view.frame);
+        if holds {
+            view.hold(&mut self.batcher, now);
+        }
+        holds
+    }
+
+    /// Holds a new frame if the viewer's target leaves time for a batch, or else returns it.
+    fn unless_held<'a>(&mut self, view: FrameView<'a>, now: Now) -> Option<FrameView<'a>> {
+        let target = self.counters.target_latency_micros.load(Ordering::Relaxed);
+        if target == 0 && !self.batcher.is_holding() {
+            return Some(view);
+        }
+        let down_track = self.down_tracks.get(view.track_index)?;
+        let is_limited = self.estimator.as_ref().is_some_and(|it| it.video_bitrate().is_some());
+        let spare = wall_time(view.frame).filter(|_| !is_limited).map(|wall| {
+            // The first loss must leave time for two retransmissions.
+            let repair = 2 * self.counters.rtt_micros.load(Ordering::Relaxed).cast_signed();
+            spare_micros(target, age_on_arrival(down_track, wall, &self.counters, now)) - repair
+        });
+        let spare = Duration::from_micros(spare.unwrap_or(0).max(0).unsigned_abs());
+        self.batcher.set_spare(spare, now.instant);
+        if self.batcher.is_holding() {
+            view.hold(&mut self.batcher, now.instant);
+            return None;
+        }
+        if down_track.is_video() {
+            self.batcher.count_hold(Duration::ZERO);
+        }
+        Some(view)
+    }
+
+    /// Whether [`Self::admits`] would pass a delta frame without events, and change nothing.
+    fn admits_all(&self) -> bool {
+        let is_steady = |down_track: &DownTrack| {
+            !down_track.waits_for_keyframe
+                && (down_track.events.is_current || !self.events.channel.is_open())
+        };
+        !self.needs_backlog && !self.pacer.is_limited() && self.down_tracks.iter().all(is_steady)
+    }
+
     /// Sends what the pacer allows: queued frames first, then the new one.
     ///
     /// # Errors
@@ -455,6 +564,7 @@ impl Viewer {
         self.awaits_channel_until
             .take_if(|until| self.events.channel.is_open() || *until <= now.instant);
         let view = view.filter(|view| self.admits(view));
+        let view = view.and_then(|view| self.unless_held(view, now));
         let Some(mut srtp) = self.srtp.take() else { return Ok(()) };
         let mut estimator = self.estimator.take();
         self.pacer.set_limit(estimator.as_ref().and_then(|it| it.pace(now.instant)));
@@ -468,6 +578,10 @@ impl Viewer {
             sent += stream.report(&mut out, now.instant, now.wall);
         }
         (self.srtp, self.estimator) = (Some(srtp), estimator);
+        if sent.bytes > 0 && self.counters.target_latency_micros.load(Ordering::Relaxed) > 0 {
+            self.batcher.sent(sent.bytes as usize, now.instant);
+        }
+        self.is_collecting = !self.batcher.is_empty() && self.admits_all();
         self.counters.packets_out.fetch_add(sent.packets, Ordering::Relaxed);
         self.counters.bytes_out.fetch_add(sent.bytes, Ordering::Relaxed);
         outcome
@@ -525,6 +639,7 @@ impl Viewer {
             return Err(codec_changed());
         }
         self.pacer.refill(now.instant);
+        *sent += self.release_batch(rtc, out, now)?;
         while self.pacer.budget > 0
             && let Some(mut queued) = self.queue.pop_front()
         {
@@ -548,10 +663,31 @@ impl Viewer {
                 self.queue.push_back(view.queued(progress));
             }
         }
-        if self.queue.is_empty() && self.down_tracks.iter().all(|it| it.ended) {
+        let is_drained = self.queue.is_empty() && self.batcher.is_empty();
+        if is_drained && self.down_tracks.iter().all(|it| it.ended) {
             return Err(CloseReason::Ended);
         }
         Ok(())
+    }
+
+    /// Sends the audio of a batch that is due, and queues its video for the pacer.
+    fn release_batch(
+        &mut self,
+        rtc: &Rtc,
+        out: &mut Egress<'_>,
+        now: Now,
+    ) -> Result<Sent, CloseReason> {
+        let (mut audio, mut sent) = (Vec::new(), Sent::default());
+        self.batcher.release(now.instant, |held, padding| {
+            match self.down_tracks.get(held.track_index).is_some_and(DownTrack::is_video) {
+                true => self.queue.push_back(held),
+                false => audio.push((Progress { padding, ..held.progress }, held)),
+            }
+        });
+        for (mut progress, held) in audio {
+            sent += self.write(rtc, out, &held.view(), &mut progress, now)?;
+        }
+        Ok(sent)
     }
 
     /// Writes as many of a frame's packets as the pacer allows. A frame that cannot be sent at all
@@ -602,9 +738,12 @@ impl Viewer {
         let is_real = !down_track.clock.catches_up();
         let capture_at = is_real.then(|| self.origin.instant_of(wall, ahead, now));
         let video = down_track.is_video();
-        let playout_delay = (video && frame.keyframe).then(|| {
-            let link = self.counters.rtt_micros.load(Ordering::Relaxed).cast_signed() / 2;
-            let age = now.wall.micros_since(wall).saturating_add(ahead).saturating_add(link);
+        let mean_hold = self.batcher.mean_hold_micros();
+        let is_outdated = (mean_hold - self.announced_hold_micros).abs() >= HOLD_CHANGE_MICROS;
+        let playout_delay = (video && (frame.keyframe || is_outdated)).then(|| {
+            let own_hold = progress.held_since.map_or(Duration::ZERO, |since| now.instant - since);
+            let age = age_on_arrival(down_track, wall, &self.counters, now);
+            let age = age.saturating_add(mean_hold - own_hold.as_micros() as i64);
             PlayoutDelay::towards(self.counters.target_latency_micros.load(Ordering::Relaxed), age)
         });
         let Some(stream) = &mut down_track.stream else { return nothing };
@@ -615,12 +754,16 @@ impl Viewer {
             time: progress.stamp as u32,
             video,
             playout_delay,
+            padding: progress.padding,
         };
         let budget = &mut self.pacer.budget;
         let (next, sent) = stream.send(out, &frame_out, types, capture_at, now.instant, budget);
         progress.sent = next;
         if next == view.packets.payloads.len() {
             self.counters.frames.fetch_add(1, Ordering::Relaxed);
+            if playout_delay.is_some() {
+                self.announced_hold_micros = mean_hold;
+            }
             if frame.keyframe && video {
                 self.counters.keyframes.fetch_add(1, Ordering::Relaxed);
             }
@@ -673,7 +816,10 @@ impl Viewer {
         let report = streams.filter_map(|stream| stream.report_at()).min();
         let pacer = (!self.queue.is_empty()).then(|| self.pacer.ready());
         let probe = self.estimator.as_ref().and_then(|it| it.deadline(self.pacer.refilled_at()));
-        report.into_iter().chain(pacer).chain(probe).chain(self.awaits_channel_until).min()
+        [report, pacer, probe, self.batcher.deadline(), self.awaits_channel_until]
+            .into_iter()
+            .flatten()
+            .min()
     }
 }
 
@@ -693,6 +839,18 @@ fn round_trip(last_report: u32, delay: u32, now: Now) -> Option<u64> {
     // Negative after a clock step.
     let units = u64::try_from(units.cast_signed()).ok()?;
     Some(units * 1_000_000 / 65_536)
+}
+
+/// How old a frame of this wall-clock time is at the viewer if it is sent now, in microseconds.
+fn age_on_arrival(
+    down_track: &DownTrack,
+    wall: WallTime,
+    counters: &SessionCounters,
+    now: Now,
+) -> i64 {
+    let link = counters.rtt_micros.load(Ordering::Relaxed).cast_signed() / 2;
+    let ahead = down_track.track.clock_ahead_micros();
+    now.wall.micros_since(wall).saturating_add(ahead).saturating_add(link)
 }
 
 /// A frame's wall-clock time.

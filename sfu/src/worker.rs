@@ -289,6 +289,8 @@ async fn serve(setup: Setup) -> io::Result<()> {
     }
     let mut receiver = Receiver::new(Rc::clone(&socket))?;
     let mut meter = LoadMeter::new(Instant::now());
+    // Kept between passes, most of which leave the deadline as it is.
+    let mut timer = std::pin::pin!(tokio::time::sleep_until(Instant::now().into()));
     loop {
         // One instant for the whole pass, so that no peer is due twice.
         let due = now();
@@ -308,12 +310,9 @@ async fn serve(setup: Setup) -> io::Result<()> {
         }
         let has_handshakes = context.joins.borrow().has_waiting();
         let deadline = context.shard.borrow().deadline();
-        let sleep = async {
-            match deadline {
-                Some(at) => tokio::time::sleep_until(at.into()).await,
-                None => std::future::pending().await,
-            }
-        };
+        if let Some(at) = deadline.filter(|at| *at != timer.deadline().into_std()) {
+            timer.as_mut().reset(at.into());
+        }
         let waiting = !context.shard.borrow().send_queue.udp.is_empty();
         tokio::select! {
             ready = socket.readable() => {
@@ -329,7 +328,7 @@ async fn serve(setup: Setup) -> io::Result<()> {
                 None => break,
             },
             () = std::future::ready(()), if has_handshakes => context.continue_handshakes(),
-            () = sleep => {}
+            () = &mut timer, if deadline.is_some() => {}
             () = context.wake.notified() => {}
         }
     }

@@ -58,11 +58,19 @@ pub(super) struct AudioPacket {
     pub(super) transport: Option<(u8, u16)>,
     /// The earlier packets that its RED payload repeats.
     pub(super) blocks: Distances,
+    /// Bytes of RTP padding.
+    pub(super) padding: u8,
 }
 
 impl AudioPacket {
     fn primary(&self) -> &[u8] {
         self.packets.payloads.first().map_or(&[], |payload| payload)
+    }
+
+    /// `payload` with this packet's padding, whose last byte is its length (RFC 3550 §5.1).
+    pub(super) fn padded<'a>(&self, payload: &'a [u8]) -> Cow<'a, [u8]> {
+        let Some(zeros) = self.padding.checked_sub(1) else { return Cow::Borrowed(payload) };
+        Cow::Owned([payload, &[0; u8::MAX as usize][..zeros.into()], &[self.padding]].concat())
     }
 }
 
@@ -179,6 +187,7 @@ mod tests {
             fields: HeaderFields { payload_type: 111, mid: false, playout_delay: None },
             transport: None,
             blocks: Distances::default(),
+            padding: 0,
         }
     }
 

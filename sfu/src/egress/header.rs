@@ -28,6 +28,8 @@ pub(crate) struct ExtensionIds {
 pub(crate) struct Header<'a> {
     pub(crate) payload_type: u8,
     pub(crate) marker: bool,
+    /// The payload ends with padding.
+    pub(crate) is_padded: bool,
     pub(crate) sequence: u16,
     /// RTP timestamp.
     pub(crate) time: u32,
@@ -53,7 +55,7 @@ impl Header<'_> {
     pub(crate) fn write(&self, packet: &mut [u8]) {
         let extensions = self.extension_bytes();
         let mut at = Writer(packet.get_mut(..self.bytes()).unwrap_or_default());
-        at.put(&[2 << 6 | u8::from(extensions > 0) << 4]);
+        at.put(&[2 << 6 | u8::from(self.is_padded) << 5 | u8::from(extensions > 0) << 4]);
         at.put(&[u8::from(self.marker) << 7 | self.payload_type & 0x7f]);
         at.put(&self.sequence.to_be_bytes());
         at.put(&self.time.to_be_bytes());
@@ -126,6 +128,7 @@ mod tests {
         Header {
             payload_type: 96,
             marker: true,
+            is_padded: false,
             sequence: 0x1234,
             time: 0x0102_0304,
             ssrc: 0x0a0b_0c0d,

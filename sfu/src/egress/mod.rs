@@ -1,6 +1,6 @@
 //! Writes encrypted RTP, retransmissions and RTCP for viewers directly into the send buffers.
 //!
-//! str0m handles ICE, DTLS and incoming packets; its own SRTP output for viewers is discarded. See
+//! str0m handles ICE, DTLS and incoming media; its own SRTP output for viewers is discarded. See
 //! `docs/decisions/0001-own-egress.md`.
 
 mod audio;
@@ -17,4 +17,4 @@ pub(crate) use header::ExtensionIds;
 pub(crate) use keys::SrtpKeys;
 pub(crate) use rtx::RtxBuffer;
 pub(crate) use send_queue::{Batch, Path, SendQueue};
-pub(crate) use srtp::{SrtpSender, SrtpVerifier};
+pub(crate) use srtp::{SrtcpOpener, SrtpSender, SrtpVerifier};

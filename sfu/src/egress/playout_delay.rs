@@ -10,6 +10,11 @@ const PLAYER_MICROS: i64 = 70_000;
 /// The maximum beside a target, which leaves a player free to cope with jitter.
 const UNLIMITED_UNITS: u32 = 1_000;
 
+/// How much later than at `age` a frame may arrive, to be shown `target` after its capture.
+pub(crate) fn spare_micros(target_micros: u32, age_micros: i64) -> i64 {
+    i64::from(target_micros) - PLAYER_MICROS - age_micros.clamp(0, u32::MAX.into())
+}
+
 /// The minimum and the maximum delay. By default both are 0: render immediately.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PlayoutDelay(pub(super) [u8; 3]);
@@ -20,7 +25,7 @@ impl PlayoutDelay {
         if target_micros == 0 {
             return Self::default();
         }
-        let delay = i64::from(target_micros) - PLAYER_MICROS - age_micros.clamp(0, u32::MAX.into());
+        let delay = spare_micros(target_micros, age_micros);
         let units = (delay.clamp(0, DELAY_MAX_MICROS) / UNIT_MICROS) as u32;
         let [_, bytes @ ..] = (units << 12 | UNLIMITED_UNITS).to_be_bytes();
         Self(bytes)

@@ -1,12 +1,13 @@
-//! In-place SRTP and SRTCP protection (RFC 3711, RFC 7714), and authentication of incoming RTP.
+//! In-place SRTP and SRTCP protection (RFC 3711, RFC 7714), and authentication of incoming RTP and RTCP.
 //!
 //! Only the session's one [`SrtpSender`] sends under its keys, so no packet index is reused:
 //! whatever str0m encrypts with them is discarded.
 
+use aws_lc_rs::aead::{AES_128_GCM, AES_256_GCM, Aad, Algorithm, LessSafeKey, Nonce, UnboundKey};
 use str0m::crypto::dtls::SrtpProfile;
 use str0m::crypto::{
-    AeadAes128Gcm, AeadAes128GcmCipher, AeadAes256Gcm, AeadAes256GcmCipher, Aes128CmSha1_80,
-    Aes128CmSha1_80Cipher, CryptoProvider, Sha1HmacProvider, SrtpProvider,
+    AeadAes128Gcm, AeadAes256Gcm, Aes128CmSha1_80, Aes128CmSha1_80Cipher, CryptoProvider,
+    Sha1HmacProvider, SrtpProvider,
 };
 
 use super::keys::SrtpKeys;
@@ -35,8 +36,46 @@ pub(crate) struct BadKeys;
 /// A cipher with its salt.
 enum Cipher {
     Counter { salt: [u8; 14], hmac: [u8; 20], cipher: Box<dyn Aes128CmSha1_80Cipher> },
-    Gcm128 { salt: [u8; 12], cipher: Box<dyn AeadAes128GcmCipher> },
-    Gcm256 { salt: [u8; 12], cipher: Box<dyn AeadAes256GcmCipher> },
+    Gcm(Gcm),
+}
+
+/// AES-GCM with either key size. Unlike str0m's, it encrypts without first copying the payload.
+struct Gcm {
+    salt: [u8; 12],
+    key: LessSafeKey,
+}
+
+impl Gcm {
+    fn new(algorithm: &'static Algorithm, key: &[u8], salt: [u8; 12]) -> Result<Self, BadKeys> {
+        let key = UnboundKey::new(algorithm, key).map_err(|_| BadKeys)?;
+        Ok(Self { salt, key: LessSafeKey::new(key) })
+    }
+
+    fn rtp_nonce(&self, ssrc: u32, index: u64) -> Nonce {
+        // RFC 3711 §3.3.1: the index is the roll-over counter and the sequence number.
+        let iv = AeadAes128Gcm::rtp_iv(self.salt, ssrc, (index >> 16) as u32, index as u16);
+        Nonce::assume_unique_for_key(iv)
+    }
+
+    fn rtcp_nonce(&self, ssrc: u32, index: u32) -> Nonce {
+        Nonce::assume_unique_for_key(AeadAes128Gcm::rtcp_iv(self.salt, ssrc, index))
+    }
+
+    /// Fills `sealed` with the ciphertext and the tag. Returns whether that has worked.
+    fn seal(&self, nonce: Nonce, clear: &[u8], plain: &[u8], sealed: &mut [u8]) -> bool {
+        let Some((text, tag)) = sealed.split_at_mut_checked(plain.len()) else { return false };
+        self.key.seal_out_of_place_scatter(nonce, Aad::from(clear), plain, text, &[], tag).is_ok()
+    }
+
+    /// Appends the plaintext to `plain`. Returns whether the packet is authentic.
+    fn open(&self, nonce: Nonce, clear: &[u8], sealed: &[u8], plain: &mut Vec<u8>) -> bool {
+        let Some((text, tag)) = sealed.split_last_chunk::<BLOCK>() else { return false };
+        let start = plain.len();
+        plain.resize(start + text.len(), 0);
+        self.key
+            .open_separate_gather(nonce, Aad::from(clear), text, tag, &mut plain[start..])
+            .is_ok()
+    }
 }
 
 /// Encrypts and authenticates what one session sends.
@@ -77,17 +116,8 @@ impl SrtpSender {
     ) {
         let Some((header, body)) = packet.split_at_mut_checked(header_bytes) else { return };
         debug_assert_eq!(body.len(), payload.len() + self.rtp.tag_bytes());
-        // RFC 3711 §3.3.1: the index is the roll-over counter and the sequence number.
-        let (roc, sequence) = ((index >> 16) as u32, index as u16);
-        let protected = match &mut self.rtp {
-            Cipher::Gcm128 { salt, cipher } => {
-                let iv = AeadAes128Gcm::rtp_iv(*salt, ssrc, roc, sequence);
-                cipher.encrypt(&iv, header, payload, body)
-            }
-            Cipher::Gcm256 { salt, cipher } => {
-                let iv = AeadAes256Gcm::rtp_iv(*salt, ssrc, roc, sequence);
-                cipher.encrypt(&iv, header, payload, body)
-            }
+        let is_protected = match &mut self.rtp {
+            Cipher::Gcm(gcm) => gcm.seal(gcm.rtp_nonce(ssrc, index), header, payload, body),
             Cipher::Counter { salt, hmac, cipher } => {
                 let iv = Aes128CmSha1_80::rtp_iv(*salt, ssrc, index);
                 // The cipher may write past the payload, into the space for the tag.
@@ -95,12 +125,12 @@ impl SrtpSender {
                 let end = header_bytes + payload.len();
                 let sha1 = |key: &[u8], data: &[&[u8]]| self.sha1.sha1_hmac(key, data);
                 Aes128CmSha1_80::rtp_hmac(sha1, hmac, packet, index, end);
-                protected
+                protected.is_ok()
             }
         };
-        debug_assert!(protected.is_ok(), "cannot encrypt an RTP packet: {protected:?}");
-        // The cipher copies before it encrypts, and plaintext must never be sent.
-        if protected.is_err() {
+        debug_assert!(is_protected, "cannot encrypt an RTP packet");
+        // The cipher may copy before it encrypts, and plaintext must never be sent.
+        if !is_protected {
             packet.fill(0);
         }
     }
@@ -117,14 +147,10 @@ impl SrtpSender {
         let trailer = (index | RTCP_ENCRYPTED).to_be_bytes();
         let mut protected = clear.to_vec();
         let mut body = vec![0; rest.len() + BLOCK];
-        let result = match &mut self.rtcp {
-            Cipher::Gcm128 { salt, cipher } => {
-                let iv = AeadAes128Gcm::rtcp_iv(*salt, ssrc, index);
-                cipher.encrypt(&iv, &[&clear[..], &trailer].concat(), rest, &mut body)
-            }
-            Cipher::Gcm256 { salt, cipher } => {
-                let iv = AeadAes256Gcm::rtcp_iv(*salt, ssrc, index);
-                cipher.encrypt(&iv, &[&clear[..], &trailer].concat(), rest, &mut body)
+        let is_protected = match &mut self.rtcp {
+            Cipher::Gcm(gcm) => {
+                let clear = [&clear[..], &trailer].concat();
+                gcm.seal(gcm.rtcp_nonce(ssrc, index), &clear, rest, &mut body)
             }
             Cipher::Counter { salt, hmac, cipher } => {
                 let iv = Aes128CmSha1_80::rtp_iv(*salt, ssrc, index.into());
@@ -138,8 +164,8 @@ impl SrtpSender {
                 return if result.is_ok() { protected } else { Vec::new() };
             }
         };
-        debug_assert!(result.is_ok(), "cannot encrypt an RTCP packet: {result:?}");
-        if result.is_err() {
+        debug_assert!(is_protected, "cannot encrypt an RTCP packet");
+        if !is_protected {
             return Vec::new();
         }
         protected.append(&mut body);
@@ -180,15 +206,10 @@ impl SrtpVerifier {
     ) -> bool {
         let Some((header, body)) = packet.split_at_checked(header_bytes) else { return false };
         let Some(media) = body.len().checked_sub(self.rtp.tag_bytes()) else { return false };
-        self.plaintext.resize(media, 0);
+        self.plaintext.clear();
         match &mut self.rtp {
-            Cipher::Gcm128 { salt, cipher } => {
-                let iv = AeadAes128Gcm::rtp_iv(*salt, ssrc, 0, sequence);
-                cipher.decrypt(&iv, &[header], body, &mut self.plaintext).is_ok()
-            }
-            Cipher::Gcm256 { salt, cipher } => {
-                let iv = AeadAes256Gcm::rtp_iv(*salt, ssrc, 0, sequence);
-                cipher.decrypt(&iv, &[header], body, &mut self.plaintext).is_ok()
+            Cipher::Gcm(gcm) => {
+                gcm.open(gcm.rtp_nonce(ssrc, sequence.into()), header, body, &mut self.plaintext)
             }
             Cipher::Counter { hmac, .. } => {
                 let sha1 = |key: &[u8], data: &[&[u8]]| self.sha1.sha1_hmac(key, data);
@@ -201,11 +222,38 @@ impl SrtpVerifier {
     }
 }
 
+/// Decrypts the RTCP that one session receives, if its profile is AES-GCM.
+pub(crate) struct SrtcpOpener(Gcm);
+
+impl SrtcpOpener {
+    /// Uses the remote side's keys. `None` for another profile.
+    pub(crate) fn new(crypto: &CryptoProvider, keys: &SrtpKeys) -> Option<Self> {
+        let master = Master::of(keys, !keys.active).ok()?;
+        match master.cipher(crypto.srtp_provider, keys.profile, &LABELS_RTCP, false).ok()? {
+            Cipher::Gcm(gcm) => Some(Self(gcm)),
+            Cipher::Counter { .. } => None,
+        }
+    }
+
+    /// The compound packet in a datagram, if that is encrypted and authentic (RFC 7714 §9.2).
+    pub(crate) fn open(&self, datagram: &[u8]) -> Option<Vec<u8>> {
+        let (clear, rest) = datagram.split_first_chunk::<RTCP_CLEAR>()?;
+        let (sealed, trailer) = rest.split_last_chunk::<4>()?;
+        let index = u32::from_be_bytes(*trailer).checked_sub(RTCP_ENCRYPTED)?;
+        let ([h0, h1, h2, h3, s0, s1, s2, s3], [t0, t1, t2, t3]) = (*clear, *trailer);
+        let nonce = self.0.rtcp_nonce(u32::from_be_bytes([s0, s1, s2, s3]), index);
+        let mut plain = Vec::with_capacity(datagram.len());
+        plain.extend_from_slice(clear);
+        let clear = [h0, h1, h2, h3, s0, s1, s2, s3, t0, t1, t2, t3];
+        self.0.open(nonce, &clear, sealed, &mut plain).then_some(plain)
+    }
+}
+
 impl Cipher {
     fn tag_bytes(&self) -> usize {
         match self {
             Self::Counter { .. } => Aes128CmSha1_80::HMAC_TAG_LEN,
-            Self::Gcm128 { .. } | Self::Gcm256 { .. } => AeadAes128Gcm::TAG_LEN,
+            Self::Gcm(_) => AeadAes128Gcm::TAG_LEN,
         }
     }
 }
@@ -249,18 +297,14 @@ impl<'a> Master<'a> {
                     .aes_128_cm_sha1_80()
                     .create_cipher(self.derive(provider, labels.key), encrypts),
             },
-            SrtpProfile::AEAD_AES_128_GCM => Cipher::Gcm128 {
-                salt: self.derive(provider, labels.salt),
-                cipher: provider
-                    .aead_aes_128_gcm()
-                    .create_cipher(self.derive(provider, labels.key), encrypts),
-            },
-            SrtpProfile::AEAD_AES_256_GCM => Cipher::Gcm256 {
-                salt: self.derive(provider, labels.salt),
-                cipher: provider
-                    .aead_aes_256_gcm()
-                    .create_cipher(self.derive(provider, labels.key), encrypts),
-            },
+            SrtpProfile::AEAD_AES_128_GCM => {
+                let key: [u8; AeadAes128Gcm::KEY_LEN] = self.derive(provider, labels.key);
+                Cipher::Gcm(Gcm::new(&AES_128_GCM, &key, self.derive(provider, labels.salt))?)
+            }
+            SrtpProfile::AEAD_AES_256_GCM => {
+                let key: [u8; AeadAes256Gcm::KEY_LEN] = self.derive(provider, labels.key);
+                Cipher::Gcm(Gcm::new(&AES_256_GCM, &key, self.derive(provider, labels.salt))?)
+            }
             _ => return Err(BadKeys),
         })
     }
@@ -318,6 +362,26 @@ mod tests {
         assert_eq!(salt[..], hex("30CBBC08863D8C85D49DB34A9AE1"));
         let hmac: [u8; 20] = master.derive(provider, LABELS_RTP.authentication);
         assert_eq!(hmac[..], hex("CEBE321F6FF7716B6FD4AB49AF256A156D38BAA4"));
+    }
+
+    #[test]
+    fn rtcp_opens_only_unchanged_and_with_the_other_sides_key() {
+        let crypto = keys::provider();
+        for (profile, bytes) in
+            [(SrtpProfile::AEAD_AES_128_GCM, 56), (SrtpProfile::AEAD_AES_256_GCM, 88)]
+        {
+            let keys = |active| SrtpKeys { profile, material: (0..bytes).collect(), active };
+            let plain = b"\x81\xce\x00\x02ssrcssrc";
+            let datagram = SrtpSender::new(&crypto, &keys(true)).unwrap().rtcp(plain);
+            assert_eq!(SrtcpOpener::new(&crypto, &keys(true)).unwrap().open(&datagram), None);
+            let opener = SrtcpOpener::new(&crypto, &keys(false)).unwrap();
+            assert_eq!(opener.open(&datagram).unwrap(), plain);
+            for at in 0..datagram.len() {
+                let mut changed = datagram.clone();
+                changed[at] ^= 0x80;
+                assert_eq!((opener.open(&changed), opener.open(&datagram[..at])), (None, None));
+            }
+        }
     }
 
     #[test]

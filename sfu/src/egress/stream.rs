@@ -59,8 +59,10 @@ pub(crate) struct FrameOut<'a> {
     pub(crate) time: u32,
     /// Video is paced, and gets the marker bit on its last packet.
     pub(crate) video: bool,
-    /// Set on video keyframes. Players keep it until the next.
+    /// Set on video keyframes, and when it has changed. Players keep it until the next.
     pub(crate) playout_delay: Option<PlayoutDelay>,
+    /// Bytes of RTP padding for an audio packet.
+    pub(crate) padding: u8,
 }
 
 /// Where packets are written: the SRTP context, the send queue and the path to the viewer.
@@ -266,14 +268,18 @@ impl Stream {
         let blocks = red.map_or(Distances::default(), |_| earlier);
         let codec = fields.payload_type;
         let fields = HeaderFields { payload_type: red.unwrap_or(codec), ..fields };
+        // Redundancy changes the size anyway.
+        let padding = if earlier.is_empty() { frame.padding } else { 0 };
         let packets = Arc::clone(frame.packets);
-        let mut packet = AudioPacket { packets, time, codec, fields, transport: None, blocks };
+        let mut packet =
+            AudioPacket { packets, time, codec, fields, transport: None, blocks, padding };
         let payload = history.and_then(|history| history.payload(sequence, &packet));
         let payload = payload.as_deref().unwrap_or(primary);
-        let transport = out.number(self.identity.extensions.transport, payload, true, now);
-        let header = Header { transport, ..self.header(fields, time, sequence, false) };
-        sent.add(out.packet(&header, payload, sequence));
-        self.count(1, payload.len());
+        let (payload_bytes, payload) = (payload.len(), packet.padded(payload));
+        let transport = out.number(self.identity.extensions.transport, &payload, true, now);
+        let header = Header { transport, ..self.audio_header(&packet, sequence) };
+        sent.add(out.packet(&header, &payload, sequence));
+        self.count(1, payload_bytes);
         self.sequence += 1;
         packet.transport = transport;
         if let Some(history) = &mut self.audio {
@@ -290,12 +296,17 @@ impl Stream {
         let Some(history) = &self.audio else { return sent };
         let Some(packet) = history.get(sequence) else { return sent };
         let Some(payload) = history.payload(sequence, packet) else { return sent };
-        let header = self.header(packet.fields, packet.time, sequence, false);
-        sent.add(out.packet(&Header { transport: packet.transport, ..header }, &payload, sequence));
+        let payload = packet.padded(&payload);
+        sent.add(out.packet(&self.audio_header(packet, sequence), &payload, sequence));
         if let Some(estimator) = &mut out.estimator {
             estimator.repeated_audio(payload.len() + OVERHEAD_BYTES);
         }
         sent
+    }
+
+    fn audio_header(&self, packet: &AudioPacket, sequence: u64) -> Header<'_> {
+        let header = self.header(packet.fields, packet.time, sequence, false);
+        Header { transport: packet.transport, is_padded: packet.padding > 0, ..header }
     }
 
     /// Counts packets for the sender report, whose fields wrap.
@@ -384,6 +395,7 @@ impl Stream {
         Header {
             payload_type: fields.payload_type,
             marker,
+            is_padded: false,
             sequence: sequence as u16,
             time,
             ssrc: self.identity.ssrc,

@@ -6,6 +6,7 @@
     reason = "tests drive sockets and clocks"
 )]
 
+mod batches;
 mod client;
 mod gateway;
 mod layers;

@@ -111,7 +111,7 @@ fn payload(codec: &Codec, n: u8, key: bool, size: usize) -> (Bytes, Vec<u8>) {
             (frame.into(), seen)
         }
         _ => {
-            let data = vec![0xfc, n, 2];
+            let data = [&[0xfc, n, 2], &body[..]].concat();
             (data.clone().into(), data)
         }
     }
@@ -126,6 +126,8 @@ pub(crate) struct Source {
     group: u64,
     pub(crate) discontinuity: u64,
     pub(crate) size: usize,
+    /// Bytes that are added to an audio packet.
+    pub(crate) audio_filler: usize,
     pub(crate) version: u32,
     /// Wall-clock time of pts 0.
     pub(crate) zero: i64,
@@ -150,6 +152,7 @@ impl Source {
             group: 0,
             discontinuity: 0,
             size: 3_000,
+            audio_filler: 0,
             version: 0,
             zero: wall_now(),
         }
@@ -191,7 +194,8 @@ impl Source {
             self.begin_group();
         }
         let pts = MediaTime::new(self.frames as i64 * self.ticks(), self.rate);
-        let (payload, seen) = payload(&self.codec, self.frames as u8, key, self.size);
+        let size = if self.codec.kind() == Kind::Audio { self.audio_filler } else { self.size };
+        let (payload, seen) = payload(&self.codec, self.frames as u8, key, size);
         let frame = Frame {
             pts,
             dts: pts,
