@@ -20,6 +20,10 @@ const KEYFRAME_TICKS: i64 = 1 << 14;
 /// The range of the quantizer. No frame may be skipped, so only its upper end can hold the bitrate.
 const QP: (u8, u8) = (12, 51);
 
+/// Pixels per second that x264 encodes on one thread. More threads cut each frame into slices, which
+/// costs CPU and bits.
+const ONE_THREAD_PIXEL_RATE_MAX: u64 = 960 * 540 * 30;
+
 /// An encoder for one size and bitrate.
 pub(super) enum Encoder {
     /// With the frames that were not yet received.
@@ -57,7 +61,8 @@ impl Encoder {
                 _ => Level::Level_5_2,
             })
             .vui(colors.vui())
-            .complexity(Complexity::Medium)
+            // A sixth less CPU than `Medium`, for 0.01 dB.
+            .complexity(Complexity::Low)
             .skip_frames(false)
             .qp(QpRange::new(QP.0, QP.1))
             .scene_change_detect(false)
@@ -142,7 +147,9 @@ fn ffmpeg_arguments(
     let (before, own) = match encoder {
         "libx264" => (
             "",
-            "-preset veryfast -tune zerolatency -profile:v baseline -sc_threshold 0 -forced-idr 1",
+            // The smaller motion search saves a tenth, for 0.01 dB.
+            "-preset veryfast -tune zerolatency -x264-params me=dia -profile:v baseline \
+             -sc_threshold 0 -forced-idr 1",
         ),
         "h264_nvenc" => {
             ("", "-preset p4 -tune ll -profile:v baseline -delay 0 -zerolatency 1 -forced-idr 1")
@@ -153,11 +160,13 @@ fn ffmpeg_arguments(
         ),
         _ => ("", ""),
     };
+    let pixel_rate = u64::from(plan.resolution.width * plan.resolution.height) * u64::from(fps);
+    let threads = if pixel_rate <= ONE_THREAD_PIXEL_RATE_MAX { "-threads 1" } else { "" };
     let (bitrate, colors) = (plan.bitrate, colors.filter());
     // With NUT the parameter sets are global; `dump_extra` repeats them before each keyframe.
     let after = format!(
-        "-c:v {encoder} {own} -bf 0 -g {KEYFRAME_TICKS} -b:v {bitrate} -maxrate {bitrate} -bufsize {bitrate} \
-         -vf {colors}{filter} \
+        "-c:v {encoder} {own} {threads} -bf 0 -g {KEYFRAME_TICKS} -b:v {bitrate} -maxrate {bitrate} \
+         -bufsize {bitrate} -filter_threads 1 -vf {colors}{filter} \
          -enc_time_base 1:{fps} \
          -force_key_frames expr:lt(mod(round(t*{fps}),{KEYFRAME_TICKS}),1) -bsf:v dump_extra"
     );

@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use fast_image_resize::Resizer;
 use headwater_live::streams::TranscodedWriter;
 use headwater_media::bus::FrameRef;
 use headwater_media::codec::{CodecError, h264, sei};
@@ -18,6 +17,7 @@ use super::colors::Colors;
 use super::encoder::Encoder;
 use super::ffmpeg::IN_FLIGHT_MAX;
 use super::ladder::Rung;
+use super::raw_frame::Scaler;
 use super::timing::TimedRawFrame;
 use super::{TranscodeError, Transcoder};
 
@@ -62,7 +62,7 @@ struct Session {
 
 struct Encoding {
     setup: Setup,
-    resizer: Resizer,
+    scaler: Scaler,
     session: Option<Session>,
     /// The source frame of the last raw frame, unless the rest of its group is skipped.
     previous: Option<FrameRef>,
@@ -79,7 +79,7 @@ pub(super) async fn run(
 ) -> Result<(), TranscodeError> {
     let mut encoding = Encoding {
         setup,
-        resizer: Resizer::new(),
+        scaler: Scaler::default(),
         session: None,
         previous: None,
         written: None,
@@ -154,7 +154,7 @@ impl Encoding {
             self.last_keyframe_micros = micros;
         }
         let Some(session) = &mut self.session else { return Ok(()) };
-        timed.raw_frame = timed.raw_frame.scaled(session.plan.resolution, &mut self.resizer)?;
+        timed.raw_frame = self.scaler.scale(&timed.raw_frame, session.plan.resolution);
         session.encoder.send(&timed.raw_frame, keyframe)?;
         session.in_flight.push_back(timed);
         self.previous = Some(source);

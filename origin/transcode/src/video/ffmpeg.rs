@@ -1,5 +1,6 @@
 //! An ffmpeg child process that converts one video stream: IVF in, NUT out.
 
+use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
@@ -7,7 +8,8 @@ use std::time::Duration;
 use bytes::{BufMut as _, Bytes};
 use headwater_media::codec::Resolution;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command};
+use tokio::net::UnixStream;
+use tokio::process::{Child, ChildStderr, Command};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
@@ -67,18 +69,13 @@ impl Ffmpeg {
         );
         let mut command = Command::new(program);
         command.args(arguments.split_whitespace()).kill_on_drop(true);
+        let ((stdin, its_stdin), (stdout, its_stdout)) = (channel()?, channel()?);
         // Its own process group, so that Ctrl-C reaches only the node, which then drains.
-        command
-            .process_group(0)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped());
+        command.process_group(0).stdin(its_stdin).stdout(its_stdout).stderr(Stdio::piped());
         let failed =
             |error| TranscodeError::Ffmpeg(format!("cannot run {}: {error}", program.display()));
         let mut child = command.spawn().map_err(failed)?;
-        let pipes = child.stdin.take().zip(child.stdout.take()).zip(child.stderr.take());
-        let ((stdin, stdout), stderr) =
-            pipes.ok_or_else(|| failed(std::io::Error::other("no pipes")))?;
+        let stderr = child.stderr.take().ok_or_else(|| failed(std::io::Error::other("no pipe")))?;
         let (frames, queued) = mpsc::channel(2 * IN_FLIGHT_MAX);
         let (packets, output) = mpsc::channel(1);
         let header = ivf_header(input);
@@ -160,6 +157,13 @@ impl Ffmpeg {
     }
 }
 
+/// Our end and the child's. Raw frames pass a socket for two thirds of the CPU that a pipe takes.
+fn channel() -> std::io::Result<(UnixStream, OwnedFd)> {
+    let (ours, theirs) = std::os::unix::net::UnixStream::pair()?;
+    ours.set_nonblocking(true)?;
+    Ok((UnixStream::from_std(ours)?, theirs.into()))
+}
+
 fn ivf_header(input: &Input) -> Vec<u8> {
     let mut header = b"DKIF\0\0\x20\0".to_vec();
     header.put_slice(&input.tag);
@@ -172,7 +176,7 @@ fn ivf_header(input: &Input) -> Vec<u8> {
 }
 
 async fn write(
-    mut stdin: ChildStdin,
+    mut stdin: UnixStream,
     mut header: Vec<u8>,
     mut frames: mpsc::Receiver<(i64, Bytes)>,
 ) -> std::io::Result<()> {
@@ -187,7 +191,7 @@ async fn write(
 
 /// Returns why the output has ended.
 async fn read(
-    stdout: ChildStdout,
+    stdout: UnixStream,
     packets: &mpsc::Sender<Result<Packet, String>>,
 ) -> std::io::Error {
     let mut nut = NutReader::new(BufReader::new(stdout));

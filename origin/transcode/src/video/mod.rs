@@ -14,6 +14,7 @@ mod ladder;
 mod nut;
 mod overload;
 mod raw_frame;
+mod scaler;
 mod supervisor;
 mod thread;
 mod thumbnail;
@@ -74,8 +75,8 @@ enum TranscodeError {
     Codec(#[from] headwater_media::codec::CodecError),
     #[error("{0}")]
     Write(#[from] headwater_media::bus::WriteError),
-    #[error("cannot scale a frame: {0}")]
-    Scale(String),
+    #[error("cannot scale a frame: its size is out of range")]
+    Scale,
     #[error("{0}")]
     Io(#[from] std::io::Error),
     #[error("openh264 cannot start at this keyframe, as in an open GOP: install ffmpeg")]

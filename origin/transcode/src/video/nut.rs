@@ -77,9 +77,14 @@ async fn bytes(
     if length > BYTES_MAX {
         return Err(Error::other("a NUT packet is too long"));
     }
-    let start = data.len();
-    data.resize(start + length as usize, 0);
-    input.read_exact(&mut data[start..]).await?;
+    let end = data.len() + length as usize;
+    data.reserve_exact(length as usize);
+    let mut input = input.take(length);
+    while data.len() < end {
+        if input.read_buf(&mut data).await? == 0 {
+            return Err(Error::new(std::io::ErrorKind::UnexpectedEof, "early eof"));
+        }
+    }
     Ok(data)
 }
 

@@ -1,13 +1,10 @@
 //! A decoded frame, and scaling it.
 
 use bytes::Bytes;
-use fast_image_resize::images::{TypedImage, TypedImageRef};
-use fast_image_resize::pixels::U8;
-use fast_image_resize::{FilterType, ResizeAlg, ResizeOptions, Resizer};
 use headwater_media::codec::Resolution;
 use openh264::formats::YUVSource;
 
-use super::TranscodeError;
+use super::scaler::{PlaneScaler, Size};
 
 /// 8-bit YUV 4:2:0 with even sides: three planes without padding. Cheap to clone.
 #[derive(Clone)]
@@ -17,7 +14,8 @@ pub(super) struct RawFrame {
 }
 
 /// The width and height of each plane.
-fn plane_sizes(Resolution { width, height }: Resolution) -> [(u32, u32); 3] {
+fn plane_sizes(Resolution { width, height }: Resolution) -> [Size; 3] {
+    let (width, height) = (width as usize, height as usize);
     [(width, height), (width / 2, height / 2), (width / 2, height / 2)]
 }
 
@@ -55,8 +53,8 @@ impl RawFrame {
     fn from_planes(size: Resolution, planes: [(&[u8], usize); 3]) -> Option<Self> {
         let mut data = Vec::with_capacity(Self::bytes(size));
         for ((plane, stride), (width, height)) in planes.into_iter().zip(plane_sizes(size)) {
-            for row in plane.chunks(stride.max(1)).take(height as usize) {
-                data.extend_from_slice(row.get(..width as usize)?);
+            for row in plane.chunks(stride.max(1)).take(height) {
+                data.extend_from_slice(row.get(..width)?);
             }
         }
         Self::new(size, data.into())
@@ -71,32 +69,38 @@ impl RawFrame {
         let (blue, red) = chroma.split_at(chroma.len() / 2);
         [luma, blue, red]
     }
+}
 
-    /// The raw frame at another size, which must have even sides.
-    pub(super) fn scaled(
-        &self,
-        size: Resolution,
-        resizer: &mut Resizer,
-    ) -> Result<Self, TranscodeError> {
-        if size == self.size {
-            return Ok(self.clone());
+/// Scales raw frames, and keeps its filters while the sizes stay.
+#[derive(Default)]
+pub(super) struct Scaler(Option<Filters>);
+
+struct Filters {
+    sizes: (Resolution, Resolution),
+    luma: PlaneScaler,
+    chroma: PlaneScaler,
+}
+
+impl Scaler {
+    /// `source` at another size, which must have even sides.
+    pub(super) fn scale(&mut self, source: &RawFrame, size: Resolution) -> RawFrame {
+        if size == source.size {
+            return source.clone();
         }
-        let failed = |error: &dyn std::error::Error| TranscodeError::Scale(error.to_string());
-        let options =
-            ResizeOptions::new().resize_alg(ResizeAlg::Convolution(FilterType::CatmullRom));
-        let mut data = vec![0; Self::bytes(size)];
+        let sizes = (source.size, size);
+        self.0.take_if(|filters| filters.sizes != sizes);
+        let filters = self.0.get_or_insert_with(|| {
+            let (from, to) = (plane_sizes(source.size), plane_sizes(size));
+            let [luma, chroma] = [0, 1].map(|plane| PlaneScaler::new(from[plane], to[plane]));
+            Filters { sizes, luma, chroma }
+        });
+        let mut data = vec![0; RawFrame::bytes(size)];
         let (luma, chroma) = data.split_at_mut(luma_bytes(size));
         let (blue, red) = chroma.split_at_mut(chroma.len() / 2);
-        let sources = self.planes().into_iter().zip(plane_sizes(self.size));
-        let targets = [luma, blue, red].into_iter().zip(plane_sizes(size));
-        for ((source, from), (target, to)) in sources.zip(targets) {
-            let source = TypedImageRef::<U8>::from_buffer(from.0, from.1, source);
-            let source = source.map_err(|error| failed(&error))?;
-            let target = TypedImage::<U8>::from_buffer(to.0, to.1, target);
-            let mut target = target.map_err(|error| failed(&error))?;
-            resizer.resize_typed(&source, &mut target, &options).map_err(|error| failed(&error))?;
-        }
-        Ok(Self { size, data: data.into() })
+        filters.luma.scale(source.y(), luma);
+        filters.chroma.scale(source.u(), blue);
+        filters.chroma.scale(source.v(), red);
+        RawFrame { size, data: data.into() }
     }
 }
 

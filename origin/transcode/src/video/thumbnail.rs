@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use fast_image_resize::Resizer;
 use headwater_live::layers::{keeps_up, pixels};
 use headwater_media::{Broadcast, Group, GroupSeq, MediaKind, StreamName, Track};
 use jpeg_encoder::ColorType;
@@ -16,7 +15,7 @@ use tokio::sync::{OnceCell, Semaphore};
 
 use super::colors::Colors;
 use super::decoder::{Decoder, needs_ffmpeg};
-use super::raw_frame::RawFrame;
+use super::raw_frame::{RawFrame, Scaler};
 use super::{TranscodeError, VideoOptions, ffmpeg, ladder, thread};
 
 /// The shorter side of a thumbnail, unless the video is smaller.
@@ -128,9 +127,9 @@ async fn jpeg(group: &Group, ffmpeg: Option<PathBuf>) -> Result<Bytes, Transcode
         raw_frame = decode(Decoder::ffmpeg(codec, frame, &program)?).await;
     }
     let size = codec.display_size().and_then(|size| ladder::scaled(size, LINES));
-    let size = size.ok_or_else(|| TranscodeError::Scale("its size is out of range".into()))?;
+    let size = size.ok_or(TranscodeError::Scale)?;
     let pixels = full_range_pixels(
-        &raw_frame?.scaled(size, &mut Resizer::new())?,
+        &Scaler::default().scale(&raw_frame?, size),
         Colors::of(codec, &frame.payload),
     );
     let mut out = Vec::new();
