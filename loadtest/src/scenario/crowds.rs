@@ -7,7 +7,7 @@ use super::Options;
 use super::population::Population;
 use crate::counters::Counters;
 use crate::view::Crowd;
-use crate::view::hls::crowd::HlsCrowd;
+use crate::view::hls::crowd::{HlsCrowd, check_tls};
 use crate::view::hls::poller_thread;
 use crate::view::whep::{Behaviour, WhepCrowd};
 
@@ -86,6 +86,7 @@ pub(super) async fn create(options: &Options) -> anyhow::Result<Vec<ScheduledCro
     }
     if options.hls > 0 {
         let target = options.target(&options.hls_path);
+        check_tls(&target).await?;
         let crowd = HlsCrowd::start(&target, &options.hls_options, options.threads)?;
         crowds.push(ScheduledCrowd::new(crowd, Population { count: options.hls, ..ramp }));
     }

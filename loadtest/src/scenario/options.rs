@@ -122,7 +122,7 @@ pub struct Options {
     /// WHEP endpoint
     #[arg(long, default_value = "/whep/{stream}", help_heading = "Other servers")]
     pub whep_path: String,
-    /// Path of the multivariant playlist
+    /// Path of the multivariant playlist, or its whole URL, which may be https:// with --http 2
     #[arg(long, default_value = "/hls/{stream}/index.m3u8", help_heading = "Other servers")]
     pub hls_path: String,
     /// SRT stream id of publishers

@@ -42,8 +42,11 @@ impl Target {
         viewer / self.paths.len().max(1) % self.servers.len().max(1)
     }
 
-    /// Joins a server's base URL and a path.
+    /// Joins a server's base URL and a path, unless that is a whole URL.
     pub(crate) fn url(server: &str, path: &str) -> String {
+        if ["http://", "https://"].iter().any(|scheme| path.starts_with(scheme)) {
+            return path.to_owned();
+        }
         format!("{}{path}", server.trim_end_matches('/'))
     }
 }

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use anyhow::Context as _;
 use clap::{Args, ValueEnum};
 
 use super::client::{ANSWER_TIME_MAX, Turn};
@@ -24,7 +25,7 @@ pub enum Http {
     #[default]
     #[value(name = "1")]
     One,
-    /// HTTP/2 without TLS, one connection per viewer
+    /// HTTP/2, with or without TLS, on one connection per viewer
     #[value(name = "2")]
     Two,
 }
@@ -33,8 +34,7 @@ pub enum Http {
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Viewers by LL-HLS")]
 pub struct HlsOptions {
-    /// HTTP version: 1 with up to six connections per viewer, or 2 without TLS and with one
-    /// connection
+    /// HTTP version: 1 with up to six connections per viewer, or 2 with one connection
     #[arg(long, value_enum, default_value = "1")]
     pub http: Http,
     /// Do not play audio
@@ -91,7 +91,10 @@ impl HlsCrowd {
     /// A URL is invalid, or there is no stream.
     pub fn start(target: &Target, options: &HlsOptions, threads: usize) -> anyhow::Result<Self> {
         allow_connections(0)?;
-        let (servers, paths) = Servers::of(target, !options.no_gzip)?;
+        let (servers, paths) = match options.http {
+            Http::One => Servers::of(target, !options.no_gzip)?,
+            Http::Two => Servers::with_any_scheme(target, !options.no_gzip)?,
+        };
         let counters = Arc::new(Counters::new("hls"));
         let (began, epoch_us) = (Instant::now(), clock::now_us());
         let late_after = options.late_after;
@@ -122,6 +125,14 @@ impl HlsCrowd {
         let findings = Findings::default();
         Ok(Self { counters, threads, next_in: 0, next_out: 0, late_after, findings })
     }
+}
+
+/// Checks that viewers by HTTPS can connect to the first server of `target`.
+pub(crate) async fn check_tls(target: &Target) -> anyhow::Result<()> {
+    let (servers, _) = Servers::with_any_scheme(target, false)?;
+    let Some(tls) = &servers.tls else { return Ok(()) };
+    let checked = tokio::time::timeout(ANSWER_TIME_MAX, tls.check(servers.get(0))).await;
+    checked.with_context(|| format!("{} does not answer", servers.get(0).authority))?
 }
 
 impl Crowd for HlsCrowd {

@@ -1,5 +1,4 @@
-//! Drives clients over HTTP/2 without TLS (prior knowledge), with one connection per client, by
-//! hyper.
+//! Drives clients over HTTP/2, with TLS or by prior knowledge, on one connection per client.
 //!
 //! This costs several times as much as `h1`: enough for thousands of requests per second, not for
 //! tens of thousands.
@@ -15,6 +14,7 @@ use http::header::{ACCEPT_ENCODING, AUTHORIZATION, CONTENT_ENCODING, USER_AGENT}
 use http_body_util::{BodyExt as _, Empty};
 use hyper::client::conn::http2::{self, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
@@ -25,6 +25,7 @@ use super::client::{
 };
 use super::h1::Command;
 use super::target::{AGENT, Server, Servers};
+use super::tls::Tls;
 use super::units::Timestamp;
 
 /// Capacity of the event channel; tasks wait if it is full.
@@ -242,14 +243,15 @@ impl<C: Clients> Driver<C> {
         let new = || Slot { home: self.servers.home(client), connection: Connection::None };
         let slot = self.slots.entry(client).or_insert_with(new);
         let (home, server) = (slot.home, self.servers.get(slot.home).clone());
-        let events = self.events.clone();
+        let (events, tls) = (self.events.clone(), self.servers.tls.clone());
         match &mut slot.connection {
             Connection::Connecting(waiting) => waiting.push(request),
             Connection::Open(sender, _) if !sender.is_closed() => {
                 let (sender, answer_timeout, began) =
                     (sender.clone(), self.answer_timeout, self.began);
                 tokio::spawn(async move {
-                    let outcome = fetch(sender, &server, &request, answer_timeout, began).await;
+                    let origin = (if tls.is_some() { "https" } else { "http" }, &server);
+                    let outcome = fetch(sender, origin, &request, answer_timeout, began).await;
                     // The driver may have ended.
                     let _ = events.send(Event::Done(client, home, request, outcome)).await;
                 });
@@ -257,7 +259,7 @@ impl<C: Clients> Driver<C> {
             Connection::Open(..) | Connection::None => {
                 slot.connection = Connection::Connecting(vec![request]);
                 tokio::spawn(async move {
-                    let connected = connect(&server, client).await;
+                    let connected = connect(&server, tls, client).await;
                     // The driver may have ended.
                     let _ = events.send(Event::Connected(client, connected)).await;
                 });
@@ -277,8 +279,21 @@ async fn open(server: &Server, client: ClientId) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-async fn connect(server: &Server, client: ClientId) -> Result<(Sender, AbortHandle), Failure> {
+async fn connect(
+    server: &Server,
+    tls: Option<Tls>,
+    client: ClientId,
+) -> Result<(Sender, AbortHandle), Failure> {
     let stream = open(server, client).await.map_err(|error| Failure::connecting(&error))?;
+    match tls {
+        Some(tls) => begin(tls.connect(server, stream).await.map_err(|_| Failure::Connect)?).await,
+        None => begin(stream).await,
+    }
+}
+
+async fn begin(
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+) -> Result<(Sender, AbortHandle), Failure> {
     let handshake = http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await;
     let (sender, connection) = handshake.map_err(|_| Failure::Connect)?;
     let connection = tokio::spawn(async move {
@@ -291,14 +306,14 @@ async fn connect(server: &Server, client: ClientId) -> Result<(Sender, AbortHand
 
 async fn fetch<T>(
     mut sender: Sender,
-    server: &Server,
+    (scheme, server): (&str, &Server),
     request: &Request<T>,
     answer_timeout: Duration,
     began: Instant,
 ) -> Outcome {
     let mut first_byte = None;
     let result = async {
-        let uri = format!("http://{}{}", server.authority, request.path);
+        let uri = format!("{scheme}://{}{}", server.authority, request.path);
         let mut wanted = http::Request::get(uri).header(USER_AGENT, AGENT);
         if server.gzip {
             wanted = wanted.header(ACCEPT_ENCODING, "gzip");

@@ -25,6 +25,7 @@ pub mod response;
 pub mod streams;
 pub mod target;
 pub mod timeline;
+mod tls;
 pub mod units;
 pub mod viewers;
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, bail};
 
 use super::client::{ClientId, Turn};
+use super::tls::Tls;
 use crate::view::Target;
 
 /// A server.
@@ -33,9 +34,14 @@ impl Server {
         if uri.scheme_str() != Some("http") {
             bail!("{url:?} is not an http:// URL: give the server's plain HTTP address");
         }
+        Self::at(&uri, token, gzip)
+    }
+
+    /// Like [`Self::of`], for HTTPS too.
+    fn at(uri: &http::Uri, token: Option<&str>, gzip: bool) -> anyhow::Result<(Self, Arc<str>)> {
         let authority = uri.authority().context("the URL has no host")?.as_str().to_owned();
         let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
-        let port = uri.port_u16().unwrap_or(80);
+        let port = uri.port_u16().unwrap_or(if is_https(uri) { 443 } else { 80 });
         let mut addresses =
             (host, port).to_socket_addrs().with_context(|| format!("cannot look up {host:?}"))?;
         let address = addresses.next().with_context(|| format!("{host:?} has no address"))?;
@@ -74,6 +80,10 @@ impl Server {
     }
 }
 
+fn is_https(uri: &http::Uri) -> bool {
+    uri.scheme_str() == Some("https")
+}
+
 /// Servers with the same resources under the same paths.
 #[derive(Clone, Debug)]
 pub struct Servers {
@@ -82,11 +92,13 @@ pub struct Servers {
     /// Number of consecutive clients that start at the same server.
     clients_per_server: usize,
     turn: Turn,
+    pub(super) tls: Option<Tls>,
 }
 
 impl From<Server> for Servers {
     fn from(first: Server) -> Self {
-        Self { first, others: Arc::default(), clients_per_server: 1, turn: Turn::default() }
+        let (others, turn) = Default::default();
+        Self { first, others, clients_per_server: 1, turn, tls: None }
     }
 }
 
@@ -96,9 +108,30 @@ impl Servers {
     /// # Errors
     /// There is no server, a URL is invalid, or the paths differ between servers.
     pub fn of(target: &Target, gzip: bool) -> anyhow::Result<(Self, Vec<Arc<str>>)> {
+        let (servers, paths) = Self::with_any_scheme(target, gzip)?;
+        if servers.tls.is_some() {
+            bail!("only the viewers of --hls can use https://, with --http 2");
+        }
+        Ok((servers, paths))
+    }
+
+    /// Like [`Self::of`], for clients that can use TLS.
+    pub(super) fn with_any_scheme(
+        target: &Target,
+        gzip: bool,
+    ) -> anyhow::Result<(Self, Vec<Arc<str>>)> {
+        let first_url = target.servers.first().zip(target.paths.first());
+        let first_url = first_url.map(|(base, path)| Target::url(base, path));
+        let has_tls = first_url.is_some_and(|url| url.starts_with("https://"));
         let read = |base: &String| {
-            let of_path =
-                |path| Server::of(&Target::url(base, path), target.token.as_deref(), gzip);
+            let of_path = |path| {
+                let (url, token) = (Target::url(base, path), target.token.as_deref());
+                match url.parse() {
+                    Ok(uri) if has_tls && is_https(&uri) => Server::at(&uri, token, gzip),
+                    _ if has_tls => bail!("{url:?} is not an https:// URL, as the first one is"),
+                    _ => Server::of(&url, token, gzip),
+                }
+            };
             let read = target.paths.iter().map(|path| of_path(path));
             let read = read.collect::<anyhow::Result<(Vec<_>, Vec<_>)>>()?;
             anyhow::Ok((read.0.into_iter().next().context("there is no stream to view")?, read.1))
@@ -116,7 +149,8 @@ impl Servers {
             others.push(server);
         }
         let (others, clients_per_server) = (others.into(), paths.len());
-        Ok((Self { first, others, clients_per_server, turn: Turn::default() }, paths))
+        let tls = has_tls.then(Tls::new).transpose()?;
+        Ok((Self { first, others, clients_per_server, turn: Turn::default(), tls }, paths))
     }
 
     /// Sets the driver whose clients use these servers.
