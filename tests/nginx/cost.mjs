@@ -7,13 +7,12 @@ import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ports, startNode } from '../e2e/lib/node.mjs';
 import { Program } from '../e2e/lib/processes.mjs';
-import { percentile, until } from '../e2e/lib/wait.mjs';
+import { until } from '../e2e/lib/wait.mjs';
+import { cpuSeconds, header, row, words } from '../peers/measure.mjs';
 
-const ROUNDS = 3;
 const PUBLISHERS = 20;
 const PUBLISH_SECONDS = 10;
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'headwater-nginx-'));
-const words = (line) => line.split(/\s+/);
 
 /** One process with Debian's settings for files. */
 async function startNginx() {
@@ -33,12 +32,6 @@ async function startNginx() {
   return { program, url, ports: { rtmp } };
 }
 
-function cpuSeconds({ program }) {
-  const tasks = `/proc/${program.child.pid}/task`;
-  const nanos = fs.readdirSync(tasks).map((id) => parseInt(fs.readFileSync(`${tasks}/${id}/schedstat`, 'utf8'), 10));
-  return nanos.reduce((sum, one) => sum + one) / 1e9;
-}
-
 /** CPU seconds per minute of each server, as they are. */
 async function perMinute(servers) {
   const before = servers.map(cpuSeconds);
@@ -53,19 +46,6 @@ function microsPerRequest(server, route) {
   return ((cpuSeconds(server) - before) * 1e6) / Number(/(\d+) requests in/.exec(report)[1]);
 }
 
-/** Prints each server's median of several rounds. */
-async function row(name, digits, measure) {
-  const rounds = [];
-  for (let round = 0; round < ROUNDS; round += 1) rounds.push(await measure());
-  const medians = [0, 1].map((at) =>
-    percentile(
-      rounds.map((round) => round[at]),
-      0.5,
-    ).toFixed(digits),
-  );
-  console.log(`| ${name} | ${medians.join(' | ')} |`);
-}
-
 console.error('encoding the source; the measurements then take about two minutes');
 execFileSync(
   'ffmpeg',
@@ -74,7 +54,7 @@ execFileSync(
 );
 const [node, nginx] = [await startNode('nginx-node'), await startNginx()];
 const servers = [node, nginx];
-console.log('| | Headwater | nginx |\n| --- | --- | --- |');
+header('Headwater', 'nginx');
 await row('idle, CPU seconds per minute', 2, () => perMinute(servers));
 
 const publishers = [];

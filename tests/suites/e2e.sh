@@ -5,8 +5,8 @@
 # they leave. Those of the second list need little CPU.
 E2E_UNTIMED=(console dash rewind-cluster data manual operations package pages rewind rooms sale screens studio
   tutorial vendors)
-E2E_LIGHT=(access api archive asleep awake badlink clockcode deploy events feed lateness openid record recorded
-  reference remotes renewal resume sale-api servers session settings settings-outages sources subsamples ticker
+E2E_LIGHT=(access api archive asleep awake badlink clockcode deploy events feed https-load lateness openid record
+  recorded reference remotes renewal resume sale-api servers session settings settings-outages sources subsamples ticker
   webrtc-stats)
 SPEC_TIMEOUT_MS=900000
 
