@@ -1,4 +1,4 @@
-// A WebRTC viewer of 2.5 Mb/s behind a link of 5 Mb/s with a short queue: batches must not add to what the queue drops.
+// A WebRTC viewer of 2.5 Mb/s behind a link with a short queue: batches must not add to what the queue drops.
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -9,8 +9,12 @@ import { LOADTEST, header, loadtest, words } from './measure.mjs';
 
 const [NODE, VIEWER] = ['10.213.0.1', '10.213.0.2'];
 const SECONDS = 12;
-/** The stream's keyframes have about 50 KB. */
-const QUEUES_KB = [20, 40, 60];
+/** Mb/s and KB. The first two just hold the stream's keyframes of about 50 KB. */
+const LINKS = [
+  [4, 56],
+  [20, 50],
+  [20, 25],
+];
 
 function run(line) {
   const [program, ...args] = words(line);
@@ -42,12 +46,17 @@ const dropped = () => JSON.parse(run('tc -statistics -json qdisc show dev near')
 const sendCalls = async () =>
   Number(/^headwater_webrtc_send_calls_total (\d+)/m.exec(await (await fetch(`${node.url}/metrics`)).text())[1]);
 
-/** What happens once the viewer has played for five seconds. */
-async function watch(query) {
-  const line = `view --stream load-0 --whep 1 --whep-path /whep/{stream}${query} --ramp 4s --hold ${SECONDS + 2}s`;
+const shape = (megabits, kilobytes) =>
+  run(`tc qdisc replace dev near root tbf rate ${megabits}mbit burst 3000 limit ${kilobytes * 1000}`);
+
+/** The link narrows once the viewer plays, since the backlog of its start would overflow the queue. */
+async function watch(link, query) {
+  shape(1000, 10_000);
+  const line = `view --stream load-0 --whep 1 --whep-path /whep/{stream}${query} --ramp 1s --hold ${SECONDS + 3}s`;
   const server = { ...node, url: `http://${NODE}:${node.ports.http}` };
   const report = loadtest(server, line, {}, words(atViewer));
-  await sleep(6000);
+  await sleep(4000);
+  shape(...link);
   const before = [dropped(), await sendCalls()];
   await sleep(SECONDS * 1000);
   const [drops, calls] = [dropped() - before[0], (await sendCalls()) - before[1]];
@@ -56,9 +65,9 @@ async function watch(query) {
 }
 
 header('without a target', 'with a target of 500 ms');
-for (const kilobytes of QUEUES_KB) {
-  run(`tc qdisc replace dev near root tbf rate 5mbit burst 3000 limit ${kilobytes * 1000}`);
-  console.log(`| a queue of ${kilobytes} KB | ${await watch('')} | ${await watch('?target_latency_ms=500')} |`);
+for (const link of LINKS) {
+  const cells = [await watch(link, ''), await watch(link, '?target_latency_ms=500')];
+  console.log(`| ${link[0]} Mb/s, a queue of ${link[1]} KB | ${cells.join(' | ')} |`);
 }
 await Promise.all([publisher.stop(), network.kill()]);
 await node.stop();
