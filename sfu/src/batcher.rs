@@ -253,7 +253,7 @@ impl<T> Batcher<T> {
         self.mean_hold_seconds += (hold.as_secs_f32() - self.mean_hold_seconds) * MEAN_WEIGHT;
     }
 
-    /// By how much video has been delayed lately, on average. A player's clock follows that.
+    /// The recent mean hold of video frames, which a player's clock follows.
     pub(crate) fn mean_hold_micros(&self) -> i64 {
         (self.mean_hold_seconds * 1e6) as i64
     }
