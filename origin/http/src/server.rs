@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 pub use super::service::{HttpOptions, Local, Peer, Service};
 use crate::direct::{BodyFiles, Ended};
 use crate::guest::Guest;
-use crate::service::{CloseCause, ServerContext, ShutdownSignal};
+use crate::service::{CloseCause, Ends, ServerContext, ShutdownSignal};
 use crate::socket::Socket;
 use crate::{direct, early_errors, hyper_connection, tls};
 
@@ -206,10 +206,9 @@ impl<S: Service> Connection<S> {
     async fn serve_requests(&self, socket: Socket) -> CloseCause {
         match direct::serve(socket, self.peer, self.context(), &self.files).await {
             Ended::Hyper(socket, unread) => {
-                let local = socket.tcp.local_addr().map(Local).ok();
+                let ends = Ends { peer: self.peer, local: socket.tcp.local_addr().map(Local).ok() };
                 // Boxed: most connections by HTTP/1.1 never need it.
-                Box::pin(hyper_connection::serve(socket, unread, self.peer, local, self.context()))
-                    .await
+                Box::pin(hyper_connection::serve(socket, unread, ends, self.context())).await
             }
             Ended::Closed(cause) => cause,
         }

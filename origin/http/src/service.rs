@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::body::Body;
-use headwater_hls::service::{Reply, SharedWriter};
+use futures_util::FutureExt as _;
+use headwater_hls::service::{HlsBody, Reply, SharedWriter};
 use headwater_live::slots::Idle;
 use http::{Request, Response};
 use hyper::body::Incoming;
@@ -45,6 +46,43 @@ pub struct Peer(pub SocketAddr);
 #[derive(Clone, Copy, Debug)]
 pub struct Local(pub SocketAddr);
 
+/// Both ends of a connection.
+#[derive(Clone, Copy, Debug)]
+pub struct Ends {
+    /// The client's address.
+    pub peer: SocketAddr,
+    /// Absent if the system does not tell it.
+    pub local: Option<Local>,
+}
+
+impl Ends {
+    /// Gives a request its [`Peer`] and [`Local`] extensions.
+    pub fn add_to<B>(self, request: &mut Request<B>) {
+        request.extensions_mut().insert(Peer(self.peer));
+        if let Some(local) = self.local {
+            request.extensions_mut().insert(local);
+        }
+    }
+}
+
+/// The body of a response.
+#[derive(Debug)]
+pub enum Content {
+    /// Shared bytes, which HTTP/2 sends in fewer frames than they have pieces.
+    Media(HlsBody),
+    /// Anything else.
+    Other(Body),
+}
+
+impl From<Content> for Body {
+    fn from(content: Content) -> Self {
+        match content {
+            Content::Media(body) => Self::new(body),
+            Content::Other(body) => body,
+        }
+    }
+}
+
 /// Handles requests for all connections.
 pub trait Service: Send + Sync + 'static {
     /// Whether plain requests for `path` use the direct path ([`Self::answer`]).
@@ -74,6 +112,17 @@ pub trait Service: Send + Sync + 'static {
         self: Arc<Self>,
         request: Request<Incoming>,
     ) -> impl Future<Output = Response<Body>> + Send;
+
+    /// Like [`Self::call`], for a service that answers some requests without extensions.
+    #[doc(hidden)]
+    fn call_at(
+        self: Arc<Self>,
+        mut request: Request<Incoming>,
+        ends: Ends,
+    ) -> impl Future<Output = Response<Content>> + Send {
+        ends.add_to(&mut request);
+        self.call(request).map(|response| response.map(Content::Other))
+    }
 }
 
 /// Server state that a connection driver borrows.

@@ -13,6 +13,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::rustls::ServerConnection;
 
 use crate::guest::TlsStream;
+use crate::hyper_connection::Records;
 
 /// Presents a socket of the runtime as one that fails with `WouldBlock`, which is what rustls takes.
 struct Reader<'a, 'b, T>(&'a mut T, &'a mut Context<'b>);
@@ -148,6 +149,12 @@ impl Socket {
                 written => return Poll::Ready(written),
             }
         }
+    }
+}
+
+impl Records for Socket {
+    fn seal(&mut self, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
+        self.tls.as_ref().map_or(Ok(0), |tls| tls.0.lock().writer().write_vectored(pieces))
     }
 }
 

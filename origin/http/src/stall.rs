@@ -59,9 +59,14 @@ impl Bodies {
         if body.is_end_stream() {
             return body;
         }
+        guarded(body, self.guard(in_flight))
+    }
+
+    /// Watches a body that reports its progress to the returned guard.
+    pub(crate) fn guard(&self, in_flight: InFlight) -> Watched {
         let watched = Watched::new(self.timeout, in_flight);
         self.open.lock().push(Arc::downgrade(&watched.backlog));
-        guarded(body, watched)
+        watched
     }
 
     /// Counts bodies past their deadline, and prunes finished ones.
@@ -87,7 +92,7 @@ struct Backlog {
     empty_since: Instant,
 }
 
-struct Watched {
+pub(crate) struct Watched {
     timeout: Duration,
     backlog: Arc<Mutex<Backlog>>,
     _in_flight: InFlight,

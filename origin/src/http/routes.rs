@@ -7,7 +7,7 @@ use headwater_http::api::Api;
 use headwater_http::http3;
 use headwater_http::response_budget::{self, ResponseLimit};
 use headwater_http::server::Service;
-use headwater_http::{Peer, Problem, errors, params};
+use headwater_http::{Content, Ends, Local, Peer, Problem, errors, params};
 use http_body_util::Full;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use axum::{BoxError, Extension, Router};
 use bytes::Bytes;
 use headwater_access::Access;
 use headwater_access::request::HttpRequest;
-use headwater_hls::service::{HlsBody, HlsService, Reply, SharedWriter};
+use headwater_hls::service::{HlsService, Reply, SharedWriter};
 use headwater_live::share::{ClientShare, ClientSlot, ClientSlots};
 use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, ALT_SVC, HeaderValue, SERVER};
 use http::request::Parts;
@@ -87,10 +87,19 @@ impl Routes {
     where
         B: http_body::Body<Data = Bytes, Error: Into<BoxError>> + Send + Sync + 'static,
     {
+        let local = request.extensions().get::<Local>().copied();
+        let ends = request.extensions().get().map(|&Peer(peer)| Ends { peer, local });
+        self.respond_at(request, ends).await.map(joined)
+    }
+
+    async fn respond_at<B>(&self, request: Request<B>, ends: Option<Ends>) -> Response<Content>
+    where
+        B: http_body::Body<Data = Bytes, Error: Into<BoxError>> + Send + Sync + 'static,
+    {
         let alternative = self.advertises_http3.then(|| http3::alt_svc(&request)).flatten();
         let mut response = match params::fields(&request).and_then(|()| params::host(&request)) {
-            Ok(()) => self.route(request).await,
-            Err(problem) => problem.into_response(),
+            Ok(()) => self.route(request, ends).await,
+            Err(problem) => problem.into_response().map(Content::Other),
         };
         response.headers_mut().insert(SERVER, SERVER_VALUE);
         response.headers_mut().extend(alternative.map(|value| (ALT_SVC, value)));
@@ -117,36 +126,33 @@ impl Routes {
     }
 
     /// HLS and DASH bypass the router, since thousands of requests wait there at once.
-    async fn route<B>(&self, request: Request<B>) -> Response
+    async fn route<B>(&self, mut request: Request<B>, ends: Option<Ends>) -> Response<Content>
     where
         B: http_body::Body<Data = Bytes, Error: Into<BoxError>> + Send + Sync + 'static,
     {
-        if let Some(Peer(peer)) = request.extensions().get() {
+        if let Some(ends @ Ends { peer, .. }) = ends {
             if self.refuses_start(request.uri().path()) && request.method() == Method::GET {
-                return ([(ACCESS_CONTROL_ALLOW_ORIGIN, "*")], errors::uplink_full())
-                    .into_response();
+                return refusal(errors::uplink_full());
             }
             if is_media(request.uri().path()) {
                 let _slot = match self.take_share(peer.ip(), request.version()) {
                     Ok(slot) => slot,
-                    Err(problem) => {
-                        return ([(ACCESS_CONTROL_ALLOW_ORIGIN, "*")], problem).into_response();
-                    }
+                    Err(problem) => return refusal(problem),
                 };
                 if let Some(growing) = self.hls.handle_growing(&request, peer.ip()) {
-                    return growing.map(Body::new);
+                    return growing.map(|body| Content::Other(Body::new(body)));
                 }
-                return self.hls.handle(&request, peer.ip()).await.map(media_body);
+                return self.hls.handle(&request, peer.ip()).await.map(Content::Media);
             }
             let http =
                 HttpRequest { peer: peer.ip(), uri: request.uri(), headers: request.headers() };
-            if let Err(refusal) = self.access.count_request(|| http.address(&self.access)) {
-                let problem = errors::refused(&refusal, http, &self.access);
-                return ([(ACCESS_CONTROL_ALLOW_ORIGIN, "*")], problem).into_response();
+            if let Err(why) = self.access.count_request(|| http.address(&self.access)) {
+                return refusal(errors::refused(&why, http, &self.access));
             }
+            ends.add_to(&mut request);
         }
         let answer = self.router.clone().oneshot(request.map(Body::new)).await;
-        answer.unwrap_or_else(|never| match never {})
+        answer.unwrap_or_else(|never| match never {}).map(Content::Other)
     }
 }
 
@@ -177,6 +183,10 @@ impl Service for Routes {
     async fn call(self: Arc<Self>, request: Request<Incoming>) -> Response {
         self.respond(request).await
     }
+
+    async fn call_at(self: Arc<Self>, request: Request<Incoming>, ends: Ends) -> Response<Content> {
+        self.respond_at(request, Some(ends)).await
+    }
 }
 
 impl http3::Responder for Routes {
@@ -185,13 +195,20 @@ impl http3::Responder for Routes {
     }
 }
 
-/// Each piece of a body takes a frame of HTTP/2, which costs more than copying a small one. An audio
+/// Each piece of a body takes a frame of HTTP/3, which costs more than copying a small one. An audio
 /// part has a piece for each packet.
-fn media_body(body: HlsBody) -> Body {
-    match body.rope() {
-        rope if rope.pieces().len() > 1 && rope.len() <= JOINED_BYTES_MAX => rope.to_bytes().into(),
-        _ => Body::new(body),
+fn joined(content: Content) -> Body {
+    match content {
+        Content::Media(body) if body.rope().len() <= JOINED_BYTES_MAX => {
+            body.rope().to_bytes().into()
+        }
+        other => other.into(),
     }
+}
+
+/// A problem that any page may read.
+fn refusal(problem: Problem) -> Response<Content> {
+    ([(ACCESS_CONTROL_ALLOW_ORIGIN, "*")], problem).into_response().map(Content::Other)
 }
 
 fn is_media(path: &str) -> bool {

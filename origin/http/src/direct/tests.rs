@@ -10,8 +10,9 @@ use std::time::{Duration, Instant};
 
 use axum::body::Body;
 use bytes::Bytes;
+use headwater_hls::packager::Rope;
 use headwater_hls::service::http1::serialize;
-use headwater_hls::service::{Reply, SharedWriter};
+use headwater_hls::service::{HlsBody, Reply, SharedWriter};
 use http::{Request, Response};
 use http_body_util::{BodyExt as _, Empty};
 use hyper::body::Incoming;
@@ -24,6 +25,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::server::{HttpOptions, HttpServer, Service};
+use crate::{Content, Ends};
 
 /// Timeout for events that must happen.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -33,7 +35,8 @@ static SEGMENT: LazyLock<Bytes> =
     LazyLock::new(|| (0..2_u32 << 20).flat_map(u32::to_be_bytes).collect());
 
 /// Echoes the request path. `/hls/wait` and `/wait` block until `open` is set, `/hls/big` and
-/// `/big` return a large body, and `/hls/queued` waits for a shared response.
+/// `/big` return a large body, `/media` a segment in pieces, and `/hls/queued` waits for a shared
+/// response.
 struct Echo {
     open: watch::Sender<bool>,
     waiting: AtomicUsize,
@@ -103,6 +106,17 @@ impl Service for Echo {
             return Response::new(Body::from_stream(futures_util::stream::iter(pieces)));
         }
         Response::new(Body::from(format!("hyper {path}")))
+    }
+
+    async fn call_at(self: Arc<Self>, request: Request<Incoming>, _: Ends) -> Response<Content> {
+        if request.uri().path() != "/media" {
+            return self.call(request).await.map(Content::Other);
+        }
+        // Audio packets, and then video frames.
+        let (audio, video) = SEGMENT.split_at(100_000);
+        let pieces = audio.chunks(333).chain(video.chunks(10_007));
+        let rope = Rope::new(pieces.map(|piece| SEGMENT.slice_ref(piece)));
+        Response::new(Content::Media(HlsBody::new(rope)))
     }
 }
 
@@ -509,11 +523,15 @@ async fn an_idle_http2_connection_times_out_but_a_waiting_one_does_not() {
 
 #[tokio::test]
 async fn a_stalled_http2_stream_lets_the_other_streams_finish() {
+    tokio::join!(stall_http2("http://a/big"), stall_http2("http://a/media"));
+}
+
+async fn stall_http2(url: &str) {
     let timeout = Duration::from_millis(200);
     let running = Running::start(TIMEOUT * 2, timeout);
     let (client, _) = http2_client(&running).await;
     let mut stalls = client.clone();
-    let request = Request::get("http://a/big").body(Empty::new()).unwrap();
+    let request = Request::get(url).body(Empty::new()).unwrap();
     let unread = stalls.send_request(request).await.unwrap();
     let mut waits = client.clone();
     let mut waiting = tokio::spawn(async move { fetch(&mut waits, "/wait").await });

@@ -3,6 +3,7 @@
 //! One task runs the protocol, the requests and the deadlines. In each turn it reads, answers all
 //! that it can, and then writes once.
 
+mod body;
 mod cork;
 mod deadlines;
 mod streams;
@@ -12,26 +13,27 @@ mod wakeups;
 
 use std::convert::Infallible;
 use std::io;
-use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{Request, StatusCode};
+use http::{Request, StatusCode, Version};
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::AsyncRead;
 
+use self::body::ResponseBody;
+pub(crate) use self::cork::Records;
 use self::cork::{Cork, Corkable, corkable};
 use self::deadlines::{Deadlines, Ending};
 use self::streams::{Spawner, Streams};
 use self::wakeups::{Part, Wakeups};
 use crate::early_errors::ErrorRewriter;
 use crate::idle::Requests;
-use crate::service::{CloseCause, HEADER_BYTES_MAX, Local, Peer, ServerContext, Service};
+use crate::service::{CloseCause, Content, Ends, HEADER_BYTES_MAX, ServerContext, Service};
 use crate::stall::Bodies;
 
 /// Concurrent streams per HTTP/2 connection. A player uses about ten; a shared proxy opens more
@@ -47,10 +49,9 @@ const ROUNDS_MAX: usize = 8;
 
 /// Serves a connection until it closes. `unread` was already read from the socket.
 pub(crate) async fn serve<S: Service>(
-    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    stream: impl AsyncRead + Records + Send + 'static,
     unread: Bytes,
-    peer: SocketAddr,
-    local: Option<Local>,
+    ends: Ends,
     server: ServerContext<'_, S>,
 ) -> CloseCause {
     let (stream, cork) = corkable(stream);
@@ -58,7 +59,7 @@ pub(crate) async fn serve<S: Service>(
         ErrorRewriter::new(TokioIo::new(stream), unread, HEADER_BYTES_MAX, server.idle.clone());
     let (closed, shutdown) = (socket.closed(), server.shutdown);
     // Boxed, so that an upgraded connection does not keep the memory of hyper's state.
-    let cause = Box::pin(serve_requests(socket, cork, peer, local, server)).await;
+    let cause = Box::pin(serve_requests(socket, cork, ends, server)).await;
     // After an upgrade another task has the socket, but this one has its slot.
     tokio::select! {
         biased;
@@ -88,29 +89,29 @@ fn builder(spawner: Spawner) -> auto::Builder<Spawner> {
 }
 
 /// Serves requests until the connection closes or is upgraded.
-async fn serve_requests<S: Service, T: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
+async fn serve_requests<S: Service, T: AsyncRead + Records + Send + 'static>(
     socket: ErrorRewriter<TokioIo<Corkable<T>>>,
     cork: Cork<T>,
-    peer: SocketAddr,
-    local: Option<Local>,
+    ends: Ends,
     server: ServerContext<'_, S>,
 ) -> CloseCause {
     let requests = Arc::new(Requests::new(server.idle.clone()));
     let bodies = Arc::new(Bodies::new(server.options.write_timeout));
-    let handler = hyper::service::service_fn(|mut request: Request<Incoming>| {
-        let in_flight = requests.begin();
-        request.extensions_mut().insert(Peer(peer));
-        if let Some(local) = local {
-            request.extensions_mut().insert(local);
-        }
+    let handler = hyper::service::service_fn(|request: Request<Incoming>| {
+        let (in_flight, is_http2) = (requests.begin(), request.version() == Version::HTTP_2);
         let (service, bodies) = (Arc::clone(server.service), Arc::clone(&bodies));
         // Boxed at once: hyper would move its few kilobytes several times.
         Box::pin(async move {
-            let answer = service.call(request).await;
+            let answer = service.call_at(request, ends).await;
             if answer.status() == StatusCode::SWITCHING_PROTOCOLS {
                 in_flight.never_end();
             }
-            Ok::<_, Infallible>(answer.map(|body| bodies.watch(body, in_flight)))
+            Ok::<_, Infallible>(answer.map(|content| match content {
+                Content::Media(body) if is_http2 => {
+                    ResponseBody::media(body.rope().clone(), bodies.guard(in_flight))
+                }
+                other => ResponseBody::Other(bodies.watch(other.into(), in_flight)),
+            }))
         })
     });
     let (mut streams, wakeups) = (Streams::default(), Wakeups::new());

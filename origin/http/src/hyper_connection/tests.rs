@@ -1,5 +1,6 @@
 //! HTTP/2 connections over a socket in memory. Timeouts and drains are tested with the direct path's.
 
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Context;
@@ -12,7 +13,7 @@ use http::Response;
 use http_body_util::{BodyExt as _, Empty};
 use hyper::client::conn::http2::{self, SendRequest};
 use hyper_util::rt::TokioExecutor;
-use tokio::io::{DuplexStream, ReadBuf, duplex};
+use tokio::io::{AsyncWrite, DuplexStream, ReadBuf, duplex};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -49,6 +50,8 @@ impl Service for Parts {
 
 /// Counts the writes.
 struct Counted(DuplexStream, Arc<AtomicUsize>);
+
+impl Records for Counted {}
 
 impl AsyncRead for Counted {
     fn poll_read(
@@ -103,7 +106,7 @@ impl Connected {
             };
             let (shutdown, idle) = (&ShutdownSignal::default(), &Idle::new());
             let server = ServerContext { service: &service, options: &options, shutdown, idle };
-            serve(socket, Bytes::new(), listen, None, server).await
+            serve(socket, Bytes::new(), Ends { peer: listen, local: None }, server).await
         });
         let handshake = http2::handshake(TokioExecutor::new(), TokioIo::new(far));
         let (client, connection) = handshake.await.unwrap();

@@ -81,12 +81,15 @@ async fn responses_that_the_socket_takes_only_in_part_arrive_whole() {
 }
 
 #[tokio::test]
-async fn http2_sends_a_large_response_to_a_small_buffer() {
+async fn http2_sends_large_responses_to_a_small_buffer() {
     let (_running, client) = connected(TIMEOUT).await;
     let handshake = http2::handshake(TokioExecutor::new(), TokioIo::new(client));
     let (mut client, connection) = handshake.await.unwrap();
     tokio::spawn(connection);
     assert_eq!(fetch(&mut client, "/big").await.unwrap().len(), BIG_BYTES);
+    let mut other = client.clone();
+    let both = tokio::try_join!(fetch(&mut client, "/media"), fetch(&mut other, "/media"));
+    assert!(both.unwrap() == (SEGMENT.clone(), SEGMENT.clone()));
 }
 
 #[tokio::test]
