@@ -29,7 +29,7 @@ use crate::now::Now;
 use crate::packetize::LocalPackets;
 use crate::publisher::Publisher;
 use crate::sdp::{self, Direction, Fragment, Offer};
-use crate::ssrc_filter::{NewStream, SRTP_FIRST_BYTES, SsrcFilter, is_rtcp};
+use crate::ssrc_filter::{NewStream, SRTP_FIRST_BYTES, SsrcFilter};
 use crate::stats::{SessionCounters, SessionKind};
 use crate::viewer::{FrameView, Viewer};
 
@@ -106,6 +106,17 @@ pub(crate) struct NewPeer {
     pub(crate) sdp: String,
     /// Media that the client will not get, each with a remedy.
     pub(crate) warnings: Vec<String>,
+}
+
+/// What [`Peer::receive_report`] has made of a datagram.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Report {
+    /// It leaves nothing to send, and brings no deadline forward.
+    Quiet,
+    /// [`Peer::pump`] must follow.
+    NeedsResponse,
+    /// It is no usual report.
+    Other,
 }
 
 impl Peer {
@@ -268,9 +279,6 @@ impl Peer {
         data: &[u8],
         out: &mut Out<'_>,
     ) -> bool {
-        if self.receive_report(now, (tcp, source), data, out) {
-            return true;
-        }
         let protocol = if tcp { Protocol::Tcp } else { Protocol::Udp };
         if !self.ssrc_filter.admits(data) {
             crate::metrics::stray("unsealed", 1);
@@ -309,20 +317,17 @@ impl Peer {
     }
 
     /// Handles RTCP that a viewer sends on its path, twenty times a second, without waking str0m.
-    /// Returns false for any other datagram.
-    fn receive_report(&mut self, now: Now, remote: Remote, data: &[u8], out: &mut Out<'_>) -> bool {
-        let Role::Viewer(viewer) = &mut self.role else { return false };
-        let is_usual = self.path == Some(remote) && self.state == State::Connected && is_rtcp(data);
+    /// Other RTCP is left for [`Self::receive`].
+    pub(crate) fn receive_report(&mut self, now: Now, remote: Remote, data: &[u8]) -> Report {
+        let Role::Viewer(viewer) = &mut self.role else { return Report::Other };
+        let is_usual = self.path == Some(remote) && self.state == State::Connected;
         if !is_usual || !viewer.receive_rtcp(data, now) {
-            return false;
+            return Report::Other;
         }
         self.counters.packets_in.fetch_add(1, Ordering::Relaxed);
         self.counters.bytes_in.fetch_add(data.len() as u64, Ordering::Relaxed);
         (self.last_heard, self.confirmed_at) = (now.instant, Some(now.instant));
-        if viewer.has_response(now) {
-            self.pump(now, out);
-        }
-        true
+        if viewer.has_response(now) { Report::NeedsResponse } else { Report::Quiet }
     }
 
     /// Declares a stream that str0m cannot map to an m-line itself, as it uses only SSRC and MID.
@@ -408,7 +413,7 @@ impl Peer {
     }
 
     /// Lets the viewer send what is due.
-    fn pump(&mut self, now: Now, out: &mut Out<'_>) {
+    pub(crate) fn pump(&mut self, now: Now, out: &mut Out<'_>) {
         self.pump_with(None, now, out);
     }
 

@@ -26,11 +26,12 @@ use crate::fanout::{FeedEvent, Feeds, Subscriber};
 use crate::frames::{PlayTracks, PublisherSink};
 use crate::metrics;
 use crate::now::Now;
-use crate::peer::{NewPeer, Out, Outgoing, Peer, PeerKey, Role};
+use crate::peer::{NewPeer, Out, Outgoing, Peer, PeerKey, Report, Role};
 use crate::publisher::{IncomingLine, Publisher};
 use crate::reachability::Reachability;
 use crate::sdp::{self, Fragment, Offer};
 use crate::shared::{SessionEntry, Shared};
+use crate::ssrc_filter::is_rtcp;
 use crate::stats::SessionCounters;
 use crate::viewer::{FrameView, Viewer};
 
@@ -417,23 +418,25 @@ impl Shard {
         let mut out = Out { engine: Vec::new(), send_queue: &mut self.send_queue, from: &from };
         let result = catch_unwind(AssertUnwindSafe(|| work(&mut slot.peer, &mut out)));
         let out = out.engine;
-        let result = match result {
-            Ok(result) => Some(result),
-            Err(_) => {
-                tracing::error!(session = %slot.session, "a session panicked and was closed");
-                let reason = CloseReason::Protocol(String::from("the WebRTC engine failed"));
-                // Notify the sink, unless it is the sink that panics.
-                let finish = || slot.peer.finish(reason.clone());
-                if catch_unwind(AssertUnwindSafe(finish)).is_err() {
-                    tracing::error!(session = %slot.session, "the session's sink panicked");
-                }
-                self.remove(key, reason);
-                return None;
-            }
+        let Ok(result) = result else {
+            self.remove_panicked(key);
+            return None;
         };
         self.queue_output(key, local, out, now);
         self.update(key, now);
-        result
+        Some(result)
+    }
+
+    fn remove_panicked(&mut self, key: PeerKey) {
+        let Some(slot) = self.slots.get_mut(&key) else { return };
+        tracing::error!(session = %slot.session, "a session panicked and was closed");
+        let reason = CloseReason::Protocol(String::from("the WebRTC engine failed"));
+        // Notify the sink, unless it is the sink that panics.
+        let finish = || slot.peer.finish(reason.clone());
+        if catch_unwind(AssertUnwindSafe(finish)).is_err() {
+            tracing::error!(session = %slot.session, "the session's sink panicked");
+        }
+        self.remove(key, reason);
     }
 
     /// Queues a peer's packets and learns routes from their destinations.
@@ -559,6 +562,9 @@ impl Shard {
         local: IpAddr,
         data: &[u8],
     ) -> bool {
+        if is_rtcp(data) && self.take_report(now, (tcp, source), local, data) {
+            return true;
+        }
         let known = self.routes.get(&(tcp, source)).map(|route| route.key);
         let key = match binding_ufrag(data) {
             Some(ufrag) => self.ufrags.get(ufrag).copied(),
@@ -589,6 +595,25 @@ impl Shard {
             route.authenticated_at = Some(now.instant);
         }
         known
+    }
+
+    /// Handles a viewer's usual report, or returns false. That of a clean link touches little of
+    /// the session's state, which is rarely in the cache.
+    fn take_report(&mut self, now: Now, remote: Remote, local: IpAddr, data: &[u8]) -> bool {
+        let Some(route) = self.routes.get_mut(&remote) else { return false };
+        let key = route.key;
+        let Some(slot) = self.slots.get_mut(&key) else { return false };
+        match catch_unwind(AssertUnwindSafe(|| slot.peer.receive_report(now, remote, data))) {
+            Ok(Report::Other) => return false,
+            Ok(report) => {
+                route.authenticated_at = Some(now.instant);
+                if report == Report::NeedsResponse {
+                    self.with_peer(key, now, Some(local), |peer, out| peer.pump(now, out));
+                }
+            }
+            Err(_) => self.remove_panicked(key),
+        }
+        true
     }
 
     /// The candidate for the local address that a datagram arrived at. Behind a 1:1 NAT the two

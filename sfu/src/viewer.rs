@@ -221,10 +221,11 @@ impl Viewer {
         true
     }
 
-    /// Whether feedback has left something for [`Self::pump`] to do. That of a clean link does not.
+    /// Whether feedback has left something to send. That of a clean link does not.
     pub(crate) fn has_response(&self, now: Now) -> bool {
         let has_limit = self.estimator.as_ref().is_some_and(|it| it.video_bitrate().is_some());
         !self.nacked.is_empty()
+            || self.needs_backlog
             || has_limit
             || self.pacer.is_limited()
             || self.batcher.is_due(now.instant)
