@@ -61,19 +61,29 @@ impl Ffmpeg {
     pub(super) fn start(
         program: &Path,
         input: &Input,
-        (before, after): (&str, &str),
+        arguments: (&str, &str),
     ) -> Result<Self, TranscodeError> {
+        Self::start_with(program, input, arguments, channel)
+    }
+
+    fn start_with(
+        program: &Path,
+        input: &Input,
+        (before, after): (&str, &str),
+        channel: impl Fn() -> std::io::Result<(UnixStream, OwnedFd)>,
+    ) -> Result<Self, TranscodeError> {
+        let failed =
+            |error| TranscodeError::Ffmpeg(format!("cannot run {}: {error}", program.display()));
         let arguments = format!(
             "-nostdin -loglevel error -copyts -fpsprobesize 0 {before} -f ivf -i pipe:0 {after} \
              -flush_packets 1 -write_index 0 -f nut pipe:1"
         );
         let mut command = Command::new(program);
         command.args(arguments.split_whitespace()).kill_on_drop(true);
-        let ((stdin, its_stdin), (stdout, its_stdout)) = (channel()?, channel()?);
+        let (stdin, its_stdin) = channel().map_err(failed)?;
+        let (stdout, its_stdout) = channel().map_err(failed)?;
         // Its own process group, so that Ctrl-C reaches only the node, which then drains.
         command.process_group(0).stdin(its_stdin).stdout(its_stdout).stderr(Stdio::piped());
-        let failed =
-            |error| TranscodeError::Ffmpeg(format!("cannot run {}: {error}", program.display()));
         let mut child = command.spawn().map_err(failed)?;
         let stderr = child.stderr.take().ok_or_else(|| failed(std::io::Error::other("no pipe")))?;
         let (frames, queued) = mpsc::channel(2 * IN_FLIGHT_MAX);
@@ -209,4 +219,19 @@ async fn last_messages(mut stderr: ChildStderr) -> String {
         kept.drain(..kept.len().saturating_sub(MESSAGE_BYTES));
     }
     String::from_utf8_lossy(&kept).trim().replace('\n', "; ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lack_of_sockets_is_reported_with_the_program() {
+        let size = Resolution { width: 16, height: 16 };
+        let input = Input { tag: *b"I420", size, ticks_per_second: 1 };
+        let none_left = || Err(std::io::Error::other("too many open files"));
+        let started = Ffmpeg::start_with(Path::new("my-ffmpeg"), &input, ("", ""), none_left);
+        let message = started.err().unwrap().to_string();
+        assert_eq!(message, "ffmpeg: cannot run my-ffmpeg: too many open files");
+    }
 }
