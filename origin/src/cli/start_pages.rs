@@ -6,6 +6,7 @@
 
 use std::io;
 use std::ops::Range;
+use std::path::Path;
 
 /// The addresses in a line of `/proc/self/maps`, if they are read-only code from a file.
 fn code_range(line: &str) -> Option<Range<usize>> {
@@ -17,9 +18,14 @@ fn code_range(line: &str) -> Option<Range<usize>> {
 }
 
 /// Returns the size of the mapping; 0 if the code is not mapped from a file.
-#[allow(unsafe_code, reason = "there is no safe madvise")]
 pub(super) fn release() -> io::Result<usize> {
-    let (maps, own) = (std::fs::read_to_string("/proc/self/maps")?, release as *const () as usize);
+    release_by(Path::new("/proc"))
+}
+
+#[allow(unsafe_code, reason = "there is no safe madvise")]
+fn release_by(proc: &Path) -> io::Result<usize> {
+    let maps = std::fs::read_to_string(proc.join("self/maps"))?;
+    let own = release as *const () as usize;
     let Some(code) = maps.lines().filter_map(code_range).find(|code| code.contains(&own)) else {
         return Ok(0);
     };
@@ -47,5 +53,10 @@ mod tests {
     #[test]
     fn the_program_runs_on_after_its_code_is_released() {
         assert!(release().unwrap() > 1 << 20);
+    }
+
+    #[test]
+    fn without_proc_nothing_is_released() {
+        assert_eq!(release_by(Path::new("/no/proc")).unwrap_err().kind(), io::ErrorKind::NotFound);
     }
 }
