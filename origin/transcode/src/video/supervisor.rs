@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use headwater_live::layers::pixels;
 use headwater_live::streams::{TRANSCODED_TRACKS, TranscodedTracks, TranscodedWriter};
+use headwater_media::broadcast::AddTrackError;
 use headwater_media::rendition::RENDITIONS_MAX;
 use headwater_media::{
     Broadcast, Codec, ConfigVersion, GroupSeq, MediaKind, PlannedRendition, RenditionProblem,
@@ -128,6 +129,9 @@ impl Supervisor {
         let Some(source) = source else {
             return self.broadcast.plan_renditions(self.without_source());
         };
+        if source.is_finished() {
+            return;
+        }
         let Some(newest) = source.newest().filter(|it| self.tracks.is_from_here(it.header()))
         else {
             return;
@@ -228,10 +232,14 @@ impl Supervisor {
         let _span =
             tracing::info_span!("transcode", stream = %self.broadcast.name(), rendition = %name)
                 .entered();
-        let writer = self.tracks.open(name).map_err(|error| {
-            tracing::warn!(%error, "cannot add the rendition's track");
-            RenditionProblem::Failed
-        })?;
+        let writer = match self.tracks.open(name) {
+            Ok(writer) => writer,
+            Err(AddTrackError::Ended) => return Ok(()),
+            Err(error) => {
+                tracing::warn!(%error, "cannot add the rendition's track");
+                return Err(RenditionProblem::Failed);
+            }
+        };
         let track = self.broadcast.track(name).ok_or(RenditionProblem::Failed)?;
         let (raw_frames, queued) = mpsc::channel(RAW_FRAMES_QUEUED);
         let from = (source.clone(), first_group(source, &writer, backlog));
@@ -349,11 +357,16 @@ fn first_group(source: &Track, writer: &TranscodedWriter, backlog: Duration) -> 
     first
 }
 
-/// How far a rendition is behind its source, if that is more than normal.
+/// How far a rendition is behind its source, if that is more than normal. The gap markers of an absent
+/// publisher are no work, and reach the source first.
 fn lag(source: &Track, rendition: &Track) -> Option<Duration> {
-    let (front, own) = (source.newest()?, rendition.newest()?);
+    let front = source.newest().filter(|group| group.final_len() != Some(0))?;
+    let own = rendition.newest()?;
     let behind = front.end().since(own.end());
     let frames = behind.ticks() / i64::from(front.header().config.parts.frame_ticks.max(1));
     let lag = Duration::from_micros(behind.micros().try_into().ok()?);
     (lag >= LAG_MIN.0 && frames >= LAG_MIN.1.into()).then_some(lag)
 }
+
+#[cfg(test)]
+mod tests;
