@@ -6,6 +6,7 @@ mod pages;
 mod probes;
 mod routes;
 mod site;
+mod unread_body;
 
 pub use headwater_http::body::SDP_BYTES_MAX;
 pub use headwater_webrtc::WebRtcSessions;

@@ -1,5 +1,6 @@
 //! The route table, from the node's own routes and those of its capabilities.
 
+use super::unread_body::discarding;
 use super::{Site, api, pages, probes};
 use crate::app::App;
 use headwater_context::meeting::StartObserver;
@@ -181,11 +182,11 @@ impl Service for Routes {
     }
 
     async fn call(self: Arc<Self>, request: Request<Incoming>) -> Response {
-        self.respond(request).await
+        self.respond(discarding(request)).await
     }
 
     async fn call_at(self: Arc<Self>, request: Request<Incoming>, ends: Ends) -> Response<Content> {
-        self.respond_at(request, Some(ends)).await
+        self.respond_at(discarding(request), Some(ends)).await
     }
 }
 
