@@ -203,6 +203,15 @@ mod tests {
     }
 
     #[test]
+    fn a_cluster_with_very_few_relays_gets_warnings() {
+        let few = Options { relays: 2, regions: 3, kills: 20, ..Options::small() };
+        let text = run(&few).unwrap().text();
+        assert!(text.contains("too few for 3 regions") && text.contains("add --kills 0"), "{text}");
+        assert!(!text.contains("mean -0"), "{text}");
+        assert!(!run(&options(Curve::Steady)).unwrap().text().contains("warning"));
+    }
+
+    #[test]
     fn links_are_compared_with_the_minimum_traffic() {
         let report = run(&Options { kills: 0, ..options(Curve::Steady) }).unwrap();
         assert_eq!(report.links.len(), 3, "all streams are the first region's");

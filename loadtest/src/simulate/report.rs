@@ -74,7 +74,8 @@ impl Load {
         };
         Self {
             nodes: sorted.len(),
-            mean_mbps: sorted.iter().sum::<f64>() / sorted.len().max(1) as f64,
+            // An empty sum is -0.
+            mean_mbps: sorted.iter().sum::<f64>().abs() / sorted.len().max(1) as f64,
             p50_mbps: at(50).copied().unwrap_or_default(),
             p99_mbps: at(99).copied().unwrap_or_default(),
             max_mbps: sorted.last().copied().unwrap_or_default(),
@@ -204,6 +205,16 @@ impl Report {
             ("demand on an origin", demand(&self.origins, origin_uplink, last.overloaded_origins)),
             ("  overload", format!("{:.2} % of the time", self.overload.share() * 100.0)),
         ];
+        let Options { relays, regions, .. } = self.options;
+        if relays < regions {
+            lines.push(("  warning", format!("{relays} relays are too few for {regions} regions")));
+        }
+        if self.relays.nodes == 0 && self.deaths.nodes > 0 {
+            lines.push((
+                "  warning",
+                "all relays have died; for their demand, add --kills 0".into(),
+            ));
+        }
         if self.overload.turned_away > 0 {
             let refusals = format!(
                 "turned viewers away {} times; {} waiting at peak, {} at the end",

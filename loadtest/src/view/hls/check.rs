@@ -18,6 +18,9 @@ const SUM_ROUNDING: Duration = Duration::from_millis(5);
 /// Minimum duration of a part in percent of `PART-TARGET`, except for a segment's last part
 /// (§4.4.4.9).
 const PART_PERCENT_MIN: u32 = 85;
+/// In a stream's first segments a server cannot know when the next keyframe comes, so its hints
+/// may be wrong (§4.4.5.3).
+const UNSETTLED_SEGMENTS: usize = 2;
 
 /// Occurrences of one kind of fault.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -162,10 +165,8 @@ impl Check {
         if playlist.next_reload() <= Some(*reload) {
             return;
         }
-        let Some(segment) = playlist.segments.iter().find(|segment| segment.msn == reload.msn)
-        else {
-            return;
-        };
+        let mut settled = playlist.segments.iter().skip(UNSETTLED_SEGMENTS);
+        let Some(segment) = settled.find(|segment| segment.msn == reload.msn) else { return };
         let listed = || playlist.segments.iter().flat_map(|segment| &segment.parts);
         if !segment.parts.is_empty() && !listed().any(|part| part.uri == *uri) {
             self.faults.note("a hinted part never came", || uri.clone());
@@ -237,7 +238,14 @@ mod tests {
     #[test]
     fn a_hinted_part_that_never_appears_is_a_fault() {
         let other = example(1).replace("URI=\"9.0.m4s\"", "URI=\"nine.m4s\"");
-        assert_eq!(kinds(&[example(0), other]), ["a hinted part never came"]);
+        let both = [example(0), other];
+        assert_eq!(kinds(&both), ["a hinted part never came"]);
+        let young = both.map(|text| {
+            let (head, _) = text.split_once("#EXT-X-PROGRAM-DATE-TIME").unwrap();
+            let (_, rest) = text.split_once("\n7.m4s\n").unwrap();
+            head.replace("MEDIA-SEQUENCE:7", "MEDIA-SEQUENCE:8") + rest
+        });
+        assert_eq!(kinds(&young), [""; 0], "except in a stream's second segment");
     }
 
     #[test]

@@ -10,7 +10,7 @@ use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::client::Resumption;
 use tokio_rustls::rustls::crypto::aws_lc_rs::{cipher_suite, default_provider};
 use tokio_rustls::rustls::pki_types::ServerName;
-use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
+use tokio_rustls::rustls::{self, CertificateError, ClientConfig, RootCertStore};
 
 use super::target::Server;
 
@@ -29,7 +29,8 @@ impl Tls {
         let found = rustls_native_certs::load_native_certs();
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(found.certs);
-        if let Some(error) = found.errors.into_iter().next().filter(|_| roots.is_empty()) {
+        let must_work = roots.is_empty() || std::env::var_os("SSL_CERT_FILE").is_some();
+        if let Some(error) = found.errors.into_iter().next().filter(|_| must_work) {
             return Err(error).context("cannot read the trusted certificates");
         }
         let mut provider = default_provider();
@@ -65,9 +66,10 @@ impl Tls {
         let stream = handshake.await.map_err(|error| {
             let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
             let advice = match cause {
-                Some(rustls::Error::InvalidCertificate(_)) => {
-                    "; to trust a private authority, name its certificate in SSL_CERT_FILE"
-                }
+                Some(rustls::Error::InvalidMessage(_)) => "; is that the port for plain HTTP?",
+                Some(rustls::Error::InvalidCertificate(
+                    CertificateError::UnknownIssuer | CertificateError::BadSignature,
+                )) => "; to trust a private authority, name its certificate in SSL_CERT_FILE",
                 _ => "",
             };
             anyhow::anyhow!("no TLS connection to {authority}: {error}{advice}")
