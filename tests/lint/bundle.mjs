@@ -1,5 +1,7 @@
 // Bundles the library into the folder that is named. Functions keep their names, so that stack traces can be read.
+import fs from 'node:fs';
 import { build, transform } from 'esbuild';
+import { minify } from 'terser';
 
 /** The modules that export only style sheets, which are minified too. */
 const styles = {
@@ -15,7 +17,7 @@ const styles = {
   },
 };
 
-await build({
+const { outputFiles } = await build({
   entryPoints: ['headwater', 'sports', 'vendors', 'publisher'].map((name) => `origin/web/sdk/${name}.js`),
   external: ['./sports.js', './vendors.js'],
   outdir: process.argv[2],
@@ -25,6 +27,14 @@ await build({
   minify: true,
   keepNames: true,
   logLevel: 'warning',
-  banner: { js: '// Headwater. MIT OR Apache-2.0. Generated.' },
+  write: false,
   plugins: [styles],
 });
+
+// terser only renames, to names that compress better than those of esbuild.
+const format = { preamble: '// Headwater. MIT OR Apache-2.0. Generated.' };
+fs.mkdirSync(process.argv[2], { recursive: true });
+for (const { path, text } of outputFiles) {
+  const { code } = await minify(text, { module: true, compress: false, format });
+  fs.writeFileSync(path, `${code}\n`);
+}

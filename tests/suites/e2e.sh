@@ -5,9 +5,9 @@
 # they leave. Those of the second list need little CPU.
 E2E_UNTIMED=(console dash rewind-cluster data manual operations package pages rewind rooms sale screens studio
   tutorial vendors)
-E2E_LIGHT=(access api archive asleep awake badlink clockcode deploy events feed https-load lateness openid record
-  recorded reference remotes renewal resume sale-api servers session settings settings-outages sources subsamples ticker
-  webrtc-stats)
+E2E_LIGHT=(access api archive asleep audio-backlog awake badlink clockcode deploy events feed https-load lateness openid
+  record recorded reference remotes renewal resume sale-api servers session settings settings-outages sources subsamples
+  ticker webrtc-stats)
 SPEC_TIMEOUT_MS=900000
 
 describe e2e '[FILE…] --release' '30 min' \

@@ -13,6 +13,12 @@ const AUDIO_ONLY_PACKETS = 50;
 const BITRATE_SAMPLES = 8;
 
 export class WebRtcStats {
+  /**
+   * The mean time in the buffer of the audio that was played since the last measurement.
+   * @type {number | null}
+   */
+  audioBufferMs = null;
+  #audio = { buffered: 0, emitted: 0 };
   #pc;
   /** @type {Record<'at' | 'bytes' | 'frames' | 'deltas' | 'buffered' | 'emitted' | 'packets', number>[]} */
   #samples = [];
@@ -24,6 +30,15 @@ export class WebRtcStats {
     this.#pc = pc;
   }
 
+  /** @param {RTCInboundRtpStreamStats | undefined} audio */
+  #measureAudio(audio) {
+    const [buffered, emitted] = [audio?.jitterBufferDelay ?? 0, audio?.jitterBufferEmittedCount ?? 0];
+    const before = this.#audio;
+    this.#audio = { buffered, emitted };
+    this.audioBufferMs =
+      emitted > before.emitted ? ((buffered - before.buffered) / (emitted - before.emitted)) * 1000 : null;
+  }
+
   /** @returns {Promise<Measurement>} */
   async measure() {
     if (this.#pc.connectionState !== 'connected') return { stats: {}, state: null };
@@ -31,6 +46,7 @@ export class WebRtcStats {
     /** @type {RTCInboundRtpStreamStats[]} */
     const inbound = [...report.values()].filter((one) => one.type === 'inbound-rtp');
     const [video, audio] = ['video', 'audio'].map((kind) => inbound.find((one) => one.kind === kind));
+    this.#measureAudio(audio);
     const frames = video?.framesDecoded ?? 0;
     const now = {
       at: performance.now(),

@@ -1,8 +1,9 @@
 // Plays by WHEP, holds the target latency with the jitter buffer, and hands over when the node drains or fails.
+import { AudioBacklog } from './audio-backlog.js';
 import { Connection } from './connection.js';
 import { PlayerError } from './errors.js';
 import { matchLanguage, primaryOf } from './language.js';
-import { messageOf, request, withQuery } from './request.js';
+import { awaitsOwnSlot, messageOf, request, withQuery } from './request.js';
 import { lost } from './session.js';
 import { bestWithin } from './source.js';
 import { Standby } from './standby.js';
@@ -51,6 +52,12 @@ export class WebRtcEngine {
   #attachedAt = Infinity;
   /** @type {number | null} */
   #jitterBufferMs = null;
+  #backlog = new AudioBacklog();
+  /**
+   * Replaces the connection that is being shown; null while that is under way.
+   * @type {(() => void) | null}
+   */
+  #renew = null;
 
   static isSupported() {
     return 'RTCPeerConnection' in window && Boolean(window.RTCPeerConnection);
@@ -134,6 +141,19 @@ export class WebRtcEngine {
     const finished = new AbortController();
     const until = firstOf([signal, route.leaving, finished.signal]);
     this.#watchDrain(until);
+    const renew = async () => {
+      this.#renew = null;
+      const error = await this.#connectNext(route.server, until);
+      // A token without a spare session must give up this one first.
+      if (error && !awaitsOwnSlot(error, 0)) {
+        this.#renew ??= renew;
+        return;
+      }
+      this.#jitterBufferMs = null;
+      this.#context.hold.take();
+      finished.abort();
+    };
+    this.#renew = renew;
     const replaced = this.#moveTo(standby, firstOf([signal, finished.signal]));
     const reason = await Promise.race([
       lost(connection.pc, hasFallback ? FALLBACK_AFTER_MS : undefined),
@@ -184,16 +204,27 @@ export class WebRtcEngine {
       }
       tried.add(server);
       failed += 1;
-      const next = new Connection();
-      try {
-        await this.#open(next, server, signal);
-        await next.waitForMedia(signal);
-        this.#next = next;
-        route.moveTo(server);
-      } catch (error) {
-        next.session.end();
-        if (!signal.aborted) console.info(`handover to ${server.name} failed:`, messageOf(error));
-      }
+      if (!(await this.#connectNext(server, signal))) route.moveTo(server);
+    }
+  }
+
+  /**
+   * Opens the connection for a handover. Resolves with null once it has media, or with its error.
+   * @param {Server} server
+   * @param {AbortSignal} signal
+   */
+  async #connectNext(server, signal) {
+    const next = new Connection();
+    try {
+      await this.#open(next, server, signal);
+      await next.waitForMedia(signal);
+      this.#next?.session.end();
+      this.#next = next;
+      return null;
+    } catch (error) {
+      next.session.end();
+      if (!signal.aborted) console.info(`handover to ${server.name} failed:`, messageOf(error));
+      return error;
     }
   }
 
@@ -218,7 +249,10 @@ export class WebRtcEngine {
     if (hasFallback && status.hasVideo && video.currentDirection === 'inactive') {
       throw new PlayerError('unsupported', 'WebRTC cannot carry the video to this browser');
     }
-    return stats.measure();
+    const measured = await stats.measure();
+    const excessMs = stats.audioBufferMs === null ? null : stats.audioBufferMs - (status.targetMs ?? 0);
+    if (this.#backlog.isDue(performance.now(), excessMs, measured.stats)) this.#renew?.();
+    return measured;
   }
 
   /** @param {number | null} latencyMs */
