@@ -523,19 +523,24 @@ async fn an_idle_http2_connection_times_out_but_a_waiting_one_does_not() {
 
 #[tokio::test]
 async fn a_stalled_http2_stream_lets_the_other_streams_finish() {
-    tokio::join!(stall_http2("http://a/big"), stall_http2("http://a/media"));
+    stall_http2("http://a/big").await;
+}
+
+#[tokio::test]
+async fn stalled_media_by_http2_lets_the_other_streams_finish() {
+    stall_http2("http://a/media").await;
 }
 
 async fn stall_http2(url: &str) {
     let timeout = Duration::from_millis(200);
     let running = Running::start(TIMEOUT * 2, timeout);
     let (client, _) = http2_client(&running).await;
-    let mut stalls = client.clone();
-    let request = Request::get(url).body(Empty::new()).unwrap();
-    let unread = stalls.send_request(request).await.unwrap();
     let mut waits = client.clone();
     let mut waiting = tokio::spawn(async move { fetch(&mut waits, "/wait").await });
     running.until_waiting(1).await;
+    let mut stalls = client.clone();
+    let request = Request::get(url).body(Empty::new()).unwrap();
+    let unread = stalls.send_request(request).await.unwrap();
     // New requests are refused.
     let mut late = client;
     let began = Instant::now();
