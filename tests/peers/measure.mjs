@@ -11,17 +11,25 @@ export const LOADTEST = path.join(path.dirname(BINARY), 'headwater-loadtest');
 
 export const words = (line) => line.trim().split(/\s+/);
 
-function cpuNanos(pid) {
-  const ofThread = (id) => {
+/** Puts the CPU time of each thread of a process and of its children into `nanos`. */
+function readThreads(pid, nanos) {
+  for (const id of fs.readdirSync(`/proc/${pid}/task`)) {
     const read = (name) => fs.readFileSync(`/proc/${pid}/task/${id}/${name}`, 'utf8');
-    return [parseInt(read('schedstat'), 10), ...(read('children').match(/\d+/g) ?? []).map(cpuNanos)];
-  };
-  const nanos = fs.readdirSync(`/proc/${pid}/task`).flatMap(ofThread);
-  return nanos.reduce((sum, one) => sum + one);
+    nanos.set(id, parseInt(read('schedstat'), 10));
+    for (const child of read('children').match(/\d+/g) ?? []) readThreads(child, nanos);
+  }
 }
 
+/** For each program, the threads seen so far. One that has ended keeps its time, or the sum would fall. */
+const threads = new WeakMap();
+
 /** User and system time of a server's threads, and of the programs that it runs. */
-export const cpuSeconds = ({ program }) => cpuNanos(program.child.pid) / 1e9;
+export function cpuSeconds({ program }) {
+  const nanos = threads.get(program) ?? new Map();
+  threads.set(program, nanos);
+  readThreads(program.child.pid, nanos);
+  return [...nanos.values()].reduce((sum, one) => sum + one) / 1e9;
+}
 
 /** A field of a server's status, such as `VmRSS`, in MiB. */
 export function mebibytes({ program }, field) {
