@@ -1,4 +1,5 @@
 // WebRTC players return to live after their publisher's link was slow for a while.
+import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import net from 'node:net';
 import { test } from 'node:test';
@@ -57,7 +58,7 @@ test('the late audio does not keep a player behind, also one whose token has a s
   t.after(() => encoder.kill());
   await fixture.node.live(STREAM);
   const pages = [];
-  for (const claims of [{ sub: 'any' }, { sub: 'single', max_sessions: 1 }]) {
+  for (const claims of [{ sub: 'any' }, { sub: 'single', max_sessions: 1 }, { sub: 'refused' }]) {
     const token = sign({ play: [STREAM], ...claims });
     const attributes = { src: `${fixture.node.url}/${STREAM}`, protocol: 'webrtc', 'target-latency': '500ms', token };
     const page = await openSite(fixture, `slow-${claims.sub}`, attributes, { before: `(${keepConnections})()` });
@@ -65,6 +66,9 @@ test('the late audio does not keep a player behind, also one whose token has a s
     await waitForFrames(page, 'whep');
     pages.push(page);
   }
+  // For this player the node is full.
+  const [refused, full] = [pages.pop(), { status: 503, headers: { 'access-control-allow-origin': '*' } }];
+  await refused.route(/\/whep\/slow\/show\?/, (route) => route.fulfill(full));
   // The link carries half of the stream, and then all that has piled up.
   while ((link.delayMs += 50) < 2500) await sleep(100);
   link.delayMs = 0;
@@ -74,4 +78,8 @@ test('the late audio does not keep a player behind, also one whose token has a s
     await waitForFrames(page, 'whep');
     report('slow-publisher', await page.evaluate(() => ({ latencyMs: window.playerOf().player.latency })));
   }
+  const states = () => refused.evaluate(() => window.connections.slice(0, 2).map((one) => one.connectionState));
+  await until('the replacement is refused', async () => (await states())[1] === 'closed');
+  await waitForFrames(refused, 'whep');
+  assert.deepEqual(await states(), ['connected', 'closed'], 'it plays on by its first connection');
 });
