@@ -212,6 +212,10 @@ test('Python reads the results, and a lot’s clip plays', async () => {
 });
 
 test('the results keep their links while the recordings’ storage fails', async () => {
+  const stopped = await at(origin, { admin: true }).request('DELETE', `/api/v1/streams/${STREAM}/-/record`);
+  assert.equal(stopped.status, 200, stopped.text);
+  // A later upload would create the folder again.
+  await until('all is uploaded', () => origin.program.log(Infinity).includes('a recording is finished'));
   await publisher.kill();
   const link = async () => (await clerk.must('GET', 'lots/1')).clip;
   const [working, folder] = [await link(), path.join(storage, STREAM)];
