@@ -90,9 +90,19 @@ impl Publishing {
         n: u8,
         change: impl Fn(&str) -> String,
     ) -> Self {
+        let (sink, received) = sink();
+        Self::connect(server, config, n, change, (sink, received)).await
+    }
+
+    async fn connect(
+        server: &headwater_sfu::Sfu,
+        config: RtcConfig,
+        n: u8,
+        change: impl Fn(&str) -> String,
+        (sink, received): (Box<dyn PublisherSink>, Receiver<SinkEvent>),
+    ) -> Self {
         let mut client = Client::new(config).await;
         let (mids, offer, pending) = client.offer(&AV);
-        let (sink, received) = sink();
         let offer = change(&offer.to_sdp_string());
         let answer = server.publish(&offer, session(n), &stream(), sink).await.unwrap();
         assert!(answer.sdp.contains("a=ice-lite") && answer.sdp.contains("a=recvonly"));
@@ -467,6 +477,46 @@ async fn closing_notifies_the_peer_and_the_sink() {
     let received: Vec<_> = publishing.received.try_iter().collect();
     assert!(matches!(received.last(), Some(SinkEvent::Closed(CloseReason::Requested))));
     assert!(received.iter().any(|h| matches!(h, SinkEvent::Connected)));
+}
+
+/// Panics at a frame, and again once it has passed on the session's end.
+struct PanickingSink(Box<Sink>);
+
+impl PublisherSink for PanickingSink {
+    fn frame(&mut self, _: IncomingFrame) -> Result<(), SinkClosed> {
+        panic!("planted")
+    }
+    fn wants_keyframe(&mut self, _: Instant) -> bool {
+        false
+    }
+    fn closed(&mut self, reason: CloseReason) {
+        self.0.closed(reason);
+        panic!("planted")
+    }
+}
+
+#[tokio::test]
+async fn a_panic_ends_only_its_own_session() {
+    let server = sfu(|_| {});
+    let mut other = Publishing::start(&server, RtcConfig::new(), 1).await;
+    let (sink, received) = sink();
+    let sink = Box::new(PanickingSink(sink));
+    let mut failing =
+        Publishing::connect(&server, RtcConfig::new(), 2, str::to_owned, (sink, received)).await;
+    let end = Instant::now() + TIMEOUT;
+    while server.session(session(2)).is_some() {
+        assert!(Instant::now() < end, "the session stays");
+        failing.tick(Codec::H264, true, 1_000).await;
+    }
+    let events: Vec<_> = failing.received.try_iter().collect();
+    assert!(matches!(events[..], [SinkEvent::Closed(CloseReason::Protocol(_))]));
+
+    let end = Instant::now() + TIMEOUT;
+    while frames(&other.received).is_empty() {
+        assert!(Instant::now() < end, "the other session gets no frame");
+        other.tick(Codec::H264, true, 1_000).await;
+    }
+    assert!(!server.has_failed());
 }
 
 #[tokio::test]
