@@ -6,8 +6,8 @@ use headwater_media::codec::Resolution;
 use headwater_media::codec::h264::H264Config;
 use headwater_media::limits::BusLimits;
 use headwater_media::{
-    ClockRate, DiscontinuitySeq, Epoch, GroupHeader, MediaTime, PartPlan, StreamName, TrackWriter,
-    WallTime,
+    BroadcastState, ClockRate, DiscontinuitySeq, Epoch, GroupHeader, MediaTime, PartPlan,
+    StreamName, TrackWriter, WallTime,
 };
 
 use super::*;
@@ -48,8 +48,8 @@ fn broadcast() -> Broadcast {
 }
 
 #[tokio::test]
-async fn no_rendition_starts_or_fails_once_its_source_has_ended() {
-    for has_ended in [false, true] {
+async fn no_rendition_starts_or_fails_once_its_source_or_broadcast_has_ended() {
+    for (has_source_ended, has_broadcast_ended) in [(false, false), (true, false), (false, true)] {
         let broadcast = broadcast();
         let writer = add_track(&broadcast, "video", 0);
         let source = writer.track();
@@ -59,11 +59,14 @@ async fn no_rendition_starts_or_fails_once_its_source_has_ended() {
         let ladder = Ladder { rungs: vec!["240p".parse().unwrap()], always: true };
         let transcoder = Transcoder::new(VideoOptions::default());
         let mut supervisor = Supervisor::new(transcoder, broadcast, tracks, ladder);
-        if has_ended {
+        if has_source_ended {
             writer.finish();
         }
+        if has_broadcast_ended {
+            supervisor.broadcast.set_state(BroadcastState::Ended);
+        }
         supervisor.update(Some(&source), Instant::now());
-        assert_eq!(supervisor.running.is_empty(), has_ended);
+        assert_eq!(supervisor.running.is_empty(), has_source_ended || has_broadcast_ended);
         assert!(supervisor.problems.is_empty());
     }
 }
