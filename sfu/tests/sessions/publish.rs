@@ -91,7 +91,7 @@ impl Publishing {
         change: impl Fn(&str) -> String,
     ) -> Self {
         let (sink, received) = sink();
-        Self::connect(server, config, n, change, (sink, received)).await
+        Box::pin(Self::connect(server, config, n, change, (sink, received))).await
     }
 
     async fn connect(
