@@ -281,4 +281,5 @@ const _: fn() = || {
     fn is_mere_data<T: Send + Sync + std::panic::UnwindSafe + std::panic::RefUnwindSafe>() {}
     is_mere_data::<headwater::config::Config>();
     is_mere_data::<headwater::config::Reading>();
+    is_mere_data::<headwater_loadtest::view::hls::target::Servers>();
 };

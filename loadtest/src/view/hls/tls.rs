@@ -1,5 +1,6 @@
 //! TLS for viewers by HTTP/2, with the certificates that the system or `SSL_CERT_FILE` trusts.
 
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 use std::{fmt, io};
 
@@ -16,6 +17,10 @@ use super::target::Server;
 
 #[derive(Clone)]
 pub(super) struct Tls(TlsConnector);
+
+// The configuration never changes and keeps no sessions, so a panic leaves it whole.
+impl UnwindSafe for Tls {}
+impl RefUnwindSafe for Tls {}
 
 impl fmt::Debug for Tls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
