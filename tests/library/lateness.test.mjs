@@ -1,7 +1,7 @@
-// When the player calls a connection slow, without a browser.
+// When the player calls a connection slow.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Lateness } from '../../../origin/web/sdk/lateness.js';
+import { Lateness } from '../../origin/web/sdk/lateness.js';
 
 /** The first second at which the connection counts as slow, or -1. `seconds` has the state and the lateness of each. */
 function firstSlowSecond(seconds) {

@@ -1,13 +1,12 @@
-// The player's handling of addresses, server lists and retry back-off, without a browser.
+// The player's handling of addresses, server lists and retry back-off.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { isRelated } from '../../../origin/web/js/address.js';
-import { Route } from '../../../origin/web/sdk/route.js';
-import { Servers, baseOf } from '../../../origin/web/sdk/servers.js';
-import { parseDuration, parseSource } from '../../../origin/web/sdk/source.js';
-import { backOff } from '../../../origin/web/sdk/waiting.js';
-import { serve } from '../lib/services.mjs';
+import { isRelated } from '../../origin/web/js/address.js';
+import { Route } from '../../origin/web/sdk/route.js';
+import { Servers, baseOf } from '../../origin/web/sdk/servers.js';
+import { parseDuration, parseSource } from '../../origin/web/sdk/source.js';
+import { backOff } from '../../origin/web/sdk/waiting.js';
+import { newWorld } from './fakes/world.mjs';
 
 test("a player's address names its node and its stream", () => {
   const page = 'https://shop.example/sale';
@@ -80,25 +79,28 @@ test('the back-off grows, is jittered, and is capped', () => {
   assert.equal(backOff(3, 0), backOff(3, 1) / 2);
 });
 
-test("a distant viewer finds a draining node's successor", async (t) => {
-  // TCP, TLS and the request, with round trips of 200 ms.
-  const distant = (status) => serve(() => sleep(600, { body: JSON.stringify({ status }) }));
-  const nodes = await Promise.all(['draining', 'ok'].map(distant));
-  t.after(() => nodes.forEach((node) => node.stop()));
+/** The address of the node that a viewer of the first of `nodes` would move to, or null. */
+async function successorAmong(clock, nodes) {
   const urls = nodes.map(({ url }) => url);
-  const successor = await new Route(new Servers(urls[0], urls)).successor(new Set());
-  assert.equal(successor?.url, urls[1]);
+  const successor = await clock.settle(new Route(new Servers(urls[0], urls)).successor(new Set()));
+  return successor?.url ?? null;
+}
+
+test("a distant viewer finds a draining node's successor", async (t) => {
+  const { clock, network, nodes } = newWorld(t, { nodes: 2 });
+  // TCP, TLS and the request, with round trips of 200 ms.
+  network.latencyMs = 300;
+  nodes[0].isDraining = true;
+  assert.equal(await successorAmong(clock, nodes), nodes[1].url);
 });
 
 test('a node that is dead, silent or behind an error page is no successor', async (t) => {
-  const saying = (status) => () => ({ body: JSON.stringify({ status }) });
-  const silent = () => new Promise(() => {});
-  const errorPage = () => ({ status: 502, body: '<h1>Bad Gateway</h1>' });
-  const nodes = await Promise.all([saying('draining'), saying('ok'), silent, errorPage, saying('ok')].map(serve));
-  t.after(() => nodes.forEach((node) => node.stop()));
-  nodes[1].stop();
-  const urls = nodes.map(({ url }) => url);
-  const successorAmong = (known) => new Route(new Servers(urls[0], known)).successor(new Set());
-  assert.equal(await successorAmong(urls.slice(0, -1)), null);
-  assert.equal((await successorAmong(urls))?.url, urls.at(-1));
+  const { clock, network, nodes } = newWorld(t, { nodes: 5 });
+  const [draining, dead, silent, proxied, ready] = nodes;
+  draining.isDraining = true;
+  dead.kill();
+  silent.suspend();
+  network.hosts.set(proxied.url, { answer: () => new Response('<h1>Bad Gateway</h1>', { status: 502 }) });
+  assert.equal(await successorAmong(clock, [draining, dead, silent, proxied]), null);
+  assert.equal(await successorAmong(clock, nodes), ready.url);
 });

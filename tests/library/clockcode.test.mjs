@@ -1,7 +1,7 @@
-// The clock code, without a browser: `clockcode.js` reads back what it draws.
+// The clock code: `clockcode.js` reads back what it draws.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { BAND_DIVISOR, age, check, columns, draw, read, rowsToRead } from '../../../origin/web/js/clockcode.js';
+import { BAND_DIVISOR, age, check, columns, draw, read, rowsToRead } from '../../origin/web/js/clockcode.js';
 
 /** A luma-only canvas context. */
 function raster(width, height) {

@@ -1,13 +1,13 @@
 // What the library concludes when it asks a node for its session, or gives it a fresh token.
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
-import http from 'node:http';
 import { test } from 'node:test';
 import { setImmediate as settle } from 'node:timers/promises';
-import { Pass } from '../../../origin/web/sdk/pass.js';
-import { NodeError, problem } from '../../../origin/web/sdk/request.js';
-import { Session } from '../../../origin/web/sdk/session.js';
-import { Token } from '../../../origin/web/sdk/token.js';
+import { Pass } from '../../origin/web/sdk/pass.js';
+import { NodeError, problem } from '../../origin/web/sdk/request.js';
+import { Session } from '../../origin/web/sdk/session.js';
+import { Token } from '../../origin/web/sdk/token.js';
+import { neverAnswer } from './fakes/network.mjs';
+import { STREAM, newWorld } from './fakes/world.mjs';
 
 /** A peer connection that only negotiates. */
 const idleConnection = () =>
@@ -26,15 +26,12 @@ for (const [status, exists] of [
   ['no answer', null],
 ]) {
   test(`after ${status}, whether a session exists is ${exists ?? 'unknown'}`, async (t) => {
-    const server = http.createServer((request, response) => {
-      if (request.method === 'POST') response.writeHead(201, { location: '/whep/a/1' }).end('v=0\r\n');
-      else if (status !== 'no answer') response.writeHead(status).end();
-    });
-    await once(server.listen(0, '127.0.0.1'), 'listening');
-    t.after(() => server.close().closeAllConnections());
+    const { clock, network, cluster, nodes } = newWorld(t);
+    cluster.publish(STREAM);
     const session = new Session(idleConnection());
-    await session.open(`http://127.0.0.1:${server.address().port}/whep/a`, t.signal);
-    assert.equal(await session.exists(), exists);
+    await clock.settle(session.open(`${nodes[0].url}/whep/${STREAM}`, t.signal));
+    network.intercept(/^GET /, status === 'no answer' ? neverAnswer : () => new Response(null, { status }));
+    assert.equal(await clock.settle(session.exists()), exists);
   });
 }
 

@@ -8,7 +8,7 @@ test('a busy page gets no more than two ticks, and the next once it has handled 
   globalThis.self = worker;
   t.mock.timers.enable({ apis: ['setTimeout', 'Date'] });
   t.mock.method(performance, 'now', () => Date.now());
-  await import('../../../origin/web/js/ticker.js');
+  await import('../../origin/web/js/ticker.js');
   const pass = (frames) => {
     for (let frame = 0; frame < frames; frame += 1) t.mock.timers.tick(100);
   };

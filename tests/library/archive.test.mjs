@@ -1,9 +1,9 @@
 // Failures while the library lists a recording that it is not playing.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Archive } from '../../../origin/web/sdk/archive.js';
-import { Preload } from '../../../origin/web/sdk/preload.js';
-import { Token } from '../../../origin/web/sdk/token.js';
+import { Archive } from '../../origin/web/sdk/archive.js';
+import { Preload } from '../../origin/web/sdk/preload.js';
+import { Token } from '../../origin/web/sdk/token.js';
 
 const SELECTION = { path: '/vod/a/clip.m3u8', query: {} };
 const START = Date.parse('2027-01-01T00:00:00Z');

@@ -1,7 +1,7 @@
-// When the player replaces a WebRTC connection for its audio buffer, without a browser.
+// When the player replaces a WebRTC connection for its audio buffer.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { AudioBacklog } from '../../../origin/web/sdk/audio-backlog.js';
+import { AudioBacklog } from '../../origin/web/sdk/audio-backlog.js';
 
 /** The seconds at which a replacement is due. `excessAt` gives the excess of each second. */
 function dueSeconds(seconds, excessAt, loss = 0) {

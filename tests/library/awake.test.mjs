@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as settle } from 'node:timers/promises';
-import { ScreenLock } from '../../../origin/web/sdk/awake.js';
+import { ScreenLock } from '../../origin/web/sdk/awake.js';
 
 /** A page whose browser counts the locks that are held. */
 function newPage() {

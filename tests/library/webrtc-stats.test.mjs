@@ -1,7 +1,7 @@
 // What the library makes of a WebRTC connection's counters.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { WebRtcStats } from '../../../origin/web/sdk/webrtc-stats.js';
+import { WebRtcStats } from '../../origin/web/sdk/webrtc-stats.js';
 
 test('the bitrate is steady between keyframes, and follows a change', async (t) => {
   let now = 0;

@@ -1,8 +1,8 @@
-// When the library fires events, and which captions it shows. Needs no browser.
+// When the library fires events, and which captions it shows.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { textAt } from '../../../origin/web/sdk/captions.js';
-import { DataFeed } from '../../../origin/web/sdk/data.js';
+import { textAt } from '../../origin/web/sdk/captions.js';
+import { DataFeed } from '../../origin/web/sdk/data.js';
 
 const event = (id, due, more) => ({ id, due, at: due, track: 'goal', data: id, ...more });
 const score = (id, due, more) => event(id, due, { track: 'score', state: true, ...more });
