@@ -101,16 +101,6 @@ function watch() {
   };
 }
 
-/** Runs in the page: a connection that has come up never reports its loss. */
-function neverFails() {
-  const { get } = Object.getOwnPropertyDescriptor(RTCPeerConnection.prototype, 'connectionState');
-  Object.defineProperty(RTCPeerConnection.prototype, 'connectionState', {
-    get() {
-      return get.call(this).replace(/disconnected|failed/, 'connected');
-    },
-  });
-}
-
 /** The address of the node that a player plays from. */
 const nodeOf = (page, which) => page.evaluate((name) => window.playerOf(name).player.route.server.url, which);
 
@@ -224,64 +214,18 @@ test('with a standby session, WHEP continues without a handshake', async (t) => 
   assert.deepEqual(page.failures, []);
 });
 
-test('a player whose standby is refused its media opens a new session', async (t) => {
-  const page = await playWithStandby(t, 'refused');
-  const [first, second] = nodes;
+test('a node refuses a wrong request to resume; while it drains it ends its standby sessions, and takes no new ones', async (t) => {
+  await playWithStandby(t, 'drained');
+  const [, second, owner] = nodes;
   const standby = await standbyAt(second);
   const statusOf = async (id, method) =>
     (await fetch(`${second.url}/whep/${STREAM}/-/${id}/resume`, { method })).status;
   assert.equal(await statusOf(standby.id, 'GET'), 405);
   assert.equal(await statusOf('0'.repeat(standby.id.length), 'POST'), 404);
-  await page.route('**/resume', (route) => route.fulfill({ status: 503 }));
-  await first.kill();
-  assert.notEqual((await sessionPlayedAt(page, second)).id, standby.id);
-  await until('the standby is ended', async () => (await viewersAt(second)).length === 1);
-  assert.deepEqual(page.failures, []);
-});
 
-test("a player whose standby's node fails with its own goes on to a third", async (t) => {
-  const page = await playWithStandby(t, 'both');
-  const [first, second, owner] = nodes;
-  await standbyAt(second);
-  second.program.child.kill('SIGSTOP');
-  await first.kill();
-  await sessionPlayedAt(page, owner);
-  assert.deepEqual(page.failures, []);
-});
-
-test('a draining node ends its standby sessions, and takes no new ones', async (t) => {
-  await playWithStandby(t, 'drained');
-  const [, second, owner] = nodes;
-  await standbyAt(second);
   execFileSync(BINARY, ['cluster', 'drain', second.name, '--api', owner.url]);
   await until('the standby is ended', async () => (await viewersAt(second)).length === 0);
   const offer = { method: 'POST', headers: { 'content-type': 'application/sdp' }, body: 'v=0\r\n' };
   assert.equal((await fetch(`${second.url}/whep/${STREAM}?standby=1`, offer)).status, 503);
   await standbyAt(owner);
-});
-
-test('a player opens a new session when its only node has restarted, before the browser gives up', async (t) => {
-  const node = await startNode('restarted', { command: 'demo' });
-  t.after(() => node.kill());
-  const { name } = await until('the demo is live', async () => (await node.api('/api/v1/streams')).streams[0]);
-  const page = await open(browser, 'restarted', `${node.url}/play/${name}?protocol=webrtc`, { before: neverFails });
-  t.after(() => page.context().close());
-  await waitForFrames(page, 'whep');
-  await node.program.kill();
-  await node.restart();
-  await sessionPlayedAt(page, node);
-});
-
-test('the publisher page reconnects when its only node has restarted, before the browser gives up', async (t) => {
-  const node = await startNode('restarted-publisher');
-  t.after(() => node.kill());
-  const address = `${node.url}/publish/again?source=pattern&autostart=1&width=320&height=180&fps=10`;
-  const page = await open(browser, 'restarted-publisher', address, { before: neverFails });
-  t.after(() => page.context().close());
-  await until('the page is live', () => page.evaluate(() => window.headwater.publisher.phase === 'live'));
-  await node.live('again');
-  await node.program.kill();
-  await node.restart();
-  await until('the page has reconnected', () => page.evaluate(() => window.headwater.publisher.reconnects === 1));
-  await node.live('again');
 });

@@ -1,5 +1,5 @@
-// The player library in a customer's page: protocols and their fallback, capture times, renditions, changes of the
-// stream, and errors.
+// The player library in a customer's page: protocols and their fallback, capture times, renditions, and changes of
+// the stream. `tests/library` has its errors and messages.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { deadLink } from '../lib/badlink.mjs';
@@ -104,18 +104,6 @@ test('it falls back to HTTP if WebRTC is blocked or a CDN lacks it, and to nativ
   );
 });
 
-test('it waits for a node that is full for a moment, and plays by HTTP if it stays full', async (t) => {
-  // A mock: the node's own refusal is tested with the load generator.
-  const refusing = (times) => `{
-    let left = ${times};
-    const real = fetch;
-    window.fetch = async (url, init) => (init?.method === 'POST' && String(url).includes('/whep/') && left-- > 0
-      ? new Response('', { status: 503, headers: { 'Retry-After': '1' } }) : real(url, init));
-  }`;
-  assert.equal(await protocolOf(await site(t, 'briefly-full', {}, { before: refusing(2) })), 'webrtc');
-  assert.equal(await protocolOf(await site(t, 'full', {}, { before: refusing(100) })), 'http');
-});
-
 test('by HTTP it follows the throughput and the quality menu over a ladder', async (t) => {
   const encoder = fixture.keep(publishRtmp('library-ladder', fixture.node, 'ladder/cam'));
   t.after(() => encoder.stop());
@@ -200,22 +188,4 @@ test('it waits for a stream, follows another size and codec, and tells of its en
     pages.flatMap((page) => page.failures),
     [],
   );
-});
-
-test('a wrong address, a wrong clock and a proxy that holds data back each get a message and a code', async (t) => {
-  const cases = [
-    ['bad-address', { src: `${fixture.node.url}/not a name` }],
-    ['bad-address', { src: `${fixture.players.url}/demo` }],
-    ['unreachable', { src: 'http://127.0.0.1:20999/demo' }],
-    ['wrong-clock', { protocol: 'http' }, '{ const now = Date.now; Date.now = () => now() + 3_600_000; }'],
-    ['slow-connection', { src: `${(await link(t, { delayMs: 900 })).url}/demo`, protocol: 'http' }],
-  ];
-  for (const [code, attributes, script] of cases) {
-    const page = await site(t, code, attributes, { before: script });
-    const { message } = await eventOf(page, 'error', { code }, 60_000);
-    await page.getByText(message).waitFor();
-    if (code === 'wrong-clock') assert.ok(Math.abs((await eventOf(page, 'latency')).latency) < 60_000);
-    assert.deepEqual(page.failures, []);
-    await page.context().close();
-  }
 });

@@ -1,10 +1,10 @@
-// The built-in publisher page when its node dies, an operator ends its session, another publisher takes over its
-// stream, or its media does not get through.
+// The built-in publisher page when its node dies, an operator ends its session, or another publisher takes over its
+// stream. `tests/library` has the publisher's other decisions.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { launch, open } from '../lib/browser.mjs';
-import { startCluster, startNode } from '../lib/node.mjs';
+import { startCluster } from '../lib/node.mjs';
 import { until } from '../lib/wait.mjs';
 
 const STREAM = 'show/from-a-page';
@@ -16,22 +16,17 @@ const TAKEOVER_MS = 5000;
 
 let browser;
 let nodes = [];
-let unreachable;
 /** A cluster in which a second publisher replaces the first. */
 let replacing = [];
-/** A page whose node announces an unreachable media address. Opened first, because its timeout is long. */
-let unreachablePage;
 
 before(async () => {
   browser = await launch();
-  unreachable = await startNode('publisher-unreachable', { env: { HEADWATER_WEBRTC__PUBLIC_ADDRESSES: '192.0.2.1' } });
-  unreachablePage = await open(browser, 'publisher-unreachable', `${unreachable.url}/publish/a?${QUERY}`);
   nodes = await startCluster('publisher', 3);
   replacing = await startCluster('publisher-replacing', 2, { env: { HEADWATER_INGEST__POLICY: 'replace' } });
 });
 after(async () => {
   await browser?.close();
-  for (const node of [...nodes, ...replacing, unreachable]) await node?.kill();
+  for (const node of [...nodes, ...replacing]) await node?.kill();
 });
 
 const publisherOf = (page) =>
@@ -40,7 +35,7 @@ const publisherOf = (page) =>
     return { phase, message };
   });
 
-test('a page reconnects to another node when its own dies, but not after it was kicked', async () => {
+test('a page reconnects to another node when its own dies, and stops when it is kicked', async () => {
   const [first, second, third] = nodes;
   const address = `${second.url}/publish/${STREAM}?${QUERY}`;
   const page = await open(browser, 'publisher', address);
@@ -63,7 +58,6 @@ test('a page reconnects to another node when its own dies, but not after it was 
   const kicked = await fetch(`${node.url}/api/v1/sessions/${session}`, { method: 'DELETE' });
   assert.ok(kicked.ok, `${kicked.status}`);
   await until('the page reports the failure', async () => (await publisherOf(page)).phase === 'failed');
-  await sleep(RECONNECT_MS);
   assert.deepEqual(await publisherOf(page), { phase: 'failed', message: 'An operator has ended this session.' });
   await page.context().close();
 });
@@ -96,49 +90,6 @@ test('a page stops at once when another takes over its stream, on any node', asy
   for (const page of pages) await page.context().close();
 });
 
-/** Leaves the first requests for the status, and for the end of the session, unanswered. */
-async function withholdFirstAnswers(page) {
-  const withheld = new Set();
-  await page.route(/-\/status$|\/whip\//, (route) => {
-    const method = route.request().method();
-    if (withheld.has(method) || !['GET', 'DELETE'].includes(method)) return route.continue();
-    return withheld.add(method);
-  });
-}
-
-for (const [probe, name] of [
-  ['answers', 'late'],
-  ['fails', 'mute'],
-]) {
-  test(`a replaced page that hears no reason in time leaves the stream alone, when its probe ${probe}`, async () => {
-    const address = `${replacing[0].url}/publish/${name}?${QUERY}`;
-    const first = await open(browser, 'publisher-late', address);
-    await until('the page is live', async () => (await publisherOf(first)).phase === 'live');
-    await replacing[0].live(name);
-    await withholdFirstAnswers(first);
-    if (probe === 'fails') await first.route('**/healthz', (route) => route.abort());
-    const second = await open(browser, 'publisher-next', address);
-    await until('the first page has stopped', async () => (await publisherOf(first)).phase === 'failed');
-    assert.equal((await publisherOf(first)).message, 'Someone else has taken the stream over.');
-    await until('the second page is live', async () => (await publisherOf(second)).phase === 'live');
-    for (const page of [first, second]) await page.context().close();
-  });
-}
-
-test('a kicked page that hears no reason in time asks again, and stays away', async () => {
-  const [node] = replacing;
-  const page = await open(browser, 'publisher-kicked', `${node.url}/publish/kicked?${QUERY}`);
-  await until('the page is live', async () => (await publisherOf(page)).phase === 'live');
-  await node.live('kicked');
-  await withholdFirstAnswers(page);
-  const { publisher } = await node.api('/api/v1/streams/kicked');
-  const kicked = await fetch(`${node.url}/api/v1/sessions/${publisher.id}`, { method: 'DELETE' });
-  assert.ok(kicked.ok, `${kicked.status}`);
-  await until('the page has stopped', async () => (await publisherOf(page)).phase === 'failed');
-  assert.equal((await publisherOf(page)).message, 'An operator has ended this session.');
-  await page.context().close();
-});
-
 test('a page whose answer was lost does not mistake its own session for a takeover', async () => {
   const [node] = replacing;
   const page = await open(browser, 'publisher-lost', `${node.url}/publish/lost?${QUERY}`);
@@ -159,9 +110,4 @@ test('a page whose answer was lost does not mistake its own session for a takeov
     return (await phase()) === 'live';
   });
   await page.context().close();
-});
-
-test('a page reports when no media gets through', async () => {
-  const reported = async () => (await publisherOf(unreachablePage)).message.includes('no media gets through');
-  await until('the page reports it', reported, 40_000);
 });

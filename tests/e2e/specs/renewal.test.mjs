@@ -57,6 +57,10 @@ test('WebRTC, HTTP, the past and the room go on across several tokens, each in i
     if (failures > 0 && (failures -= 1) >= 0) throw new Error('down');
     return sign(claims('ann'), TOKEN_S);
   });
+  // With `max_sessions`, a renewal must not count as a second session.
+  let issued = 0;
+  const limitedToken = () => sign(claims('dee', { max_sessions: 1, jti: `${(issued += 1)}` }), TOKEN_S);
+  const limited = await shop(t, 'limited', { http: 'protocol="http"' }, limitedToken);
   await untilElement(page, 'past', 'has a past', ({ seekable }) => seekable?.end - seekable?.start > 10_000);
   await page.locator('#past').evaluate((player) => player.seek(0));
   await untilElement(
@@ -72,57 +76,15 @@ test('WebRTC, HTTP, the past and the room go on across several tokens, each in i
     await moreFrames(page, id);
     assert.equal((await plays(page, id)).stats.reconnects, 0, id);
   }
+  await moreFrames(limited, 'http');
+  assert.equal((await plays(limited, 'http')).stats.reconnects, 0, 'with max_sessions');
+  await until('its room is open', () => limited.evaluate(() => window.room.state === 'open'));
   assert.equal(await page.evaluate(async () => (await window.room.chat('still here')).accepted), true);
   assert.deepEqual(await page.evaluate(() => window.roomStates), ['open']);
 
   await page.evaluate((token) => (window.room.token = token), sign(claims('bob')));
   await until('another subject gets a new connection', () => page.evaluate(() => window.room.client.subject === 'bob'));
-  assert.deepEqual(page.failures, []);
-});
-
-test('while the page gets no token the player says so, and it goes on afterwards', async (t) => {
-  await publish();
-  let isDown = true;
-  const page = await shop(t, 'outage', { http: 'protocol="http"' }, () => {
-    if (isDown) throw new Error('down');
-    return sign(claims('cyd', { max_sessions: 1 }), TOKEN_S);
-  });
-  for (let round = 0; round < 2; round += 1) {
-    isDown = true;
-    await page.getByText('This page cannot confirm your access').waitFor();
-    isDown = false;
-    await plays(page, 'http');
-    await until('the room is open', () => page.evaluate(() => window.room.state === 'open'));
-  }
-  assert.deepEqual(page.failures, []);
-});
-
-test('behind a cache that passes only media, the token’s own expiry counts', async (t) => {
-  await publish();
-  let asked = 0;
-  const noStatus = () => {
-    const real = window.fetch;
-    window.fetch = (url, options) =>
-      String(url).includes('/-/status') ? Promise.resolve(new Response('', { status: 404 })) : real(url, options);
-  };
-  const page = await shop(
-    t,
-    'cached',
-    { http: 'protocol="http"' },
-    () => sign(claims('dee', { max_sessions: 1, jti: `${(asked += 1)}` }), TOKEN_S),
-    { before: noStatus },
-  );
-  await until('the player and the room have had four each', () => asked >= 8, 40_000);
-  await moreFrames(page, 'http');
-  assert.equal((await plays(page, 'http')).stats.reconnects, 0);
-});
-
-test('a function whose tokens are refused is not asked for ever', async (t) => {
-  let asked = 0;
-  const page = await shop(t, 'refused', { player: '' }, () => sign({ play: ['other'], jti: `${(asked += 1)}` }));
-  await untilElement(page, 'player', 'gives up', ({ state }) => state === 'failed');
-  await until('so does the room', () => page.evaluate(() => window.room.state === 'failed'));
-  assert.equal(asked, 2);
+  assert.deepEqual([...page.failures, ...limited.failures], []);
 });
 
 test('sessions outlast an outage of the operator’s webhook, and renewals and newcomers succeed after it', async (t) => {

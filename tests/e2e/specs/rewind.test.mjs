@@ -266,33 +266,6 @@ test('by keyboard alone, a viewer goes back, changes the language and returns to
   assert.equal((await playsLive(page, 'webrtc')).stats.reconnects, 0);
 });
 
-test('a viewer whose past cannot be loaded is told so, and plays live', async (t) => {
-  for (const status of [403, 503]) {
-    const page = await watch(t, `refused-${status}`, '/match', 'autoplay muted protocol="http"');
-    await playsLive(page, 'http');
-    await page.route('**/vod/**', (route) =>
-      route.fulfill({ status, headers: { 'access-control-allow-origin': '*' } }),
-    );
-    await call(page, 'seek', Date.now() - 10_000);
-    await page.getByText('This stream cannot be rewound now.').waitFor();
-    await playsLive(page, 'http');
-    await moreFrames(page, 'player');
-    assert.deepEqual(page.failures, []);
-    await page.context().close();
-  }
-});
-
-test('a viewer keeps the place while the webhook is down', async (t) => {
-  const page = await watch(t, 'unchecked', '/match');
-  const { seekable } = await player(page, 'has a past', (now) => now.state === 'playing' && now.seekable);
-  const json = { type: 'not-allowed', detail: "the operator's service (webhook) failed: status 502" };
-  const refuse = (route) => route.fulfill({ status: 403, json, headers: { 'access-control-allow-origin': '*' } });
-  await page.route('**/vod/**', refuse, { times: 4 });
-  await call(page, 'seek', seekable.start);
-  await playsAt(page, seekable.start);
-  assert.deepEqual(await errorsOf(page), ['access-unavailable']);
-});
-
 test('a viewer keeps the place through a restart of the node, and the past after the stream’s end', async (t) => {
   const page = await watch(t, 'restart', '/match');
   const { seekable } = await player(page, 'has a past', (now) => now.state === 'playing' && now.seekable);

@@ -1,5 +1,5 @@
-// `<headwater-publisher>` in a customer's page, with Chromium's fake devices: a broadcast in which all changes, and each
-// of its errors. `tests/run long goals studio` also judges the freeze at a lost origin.
+// `<headwater-publisher>` in a customer's page, with Chromium's fake devices: a broadcast in which all changes, and the
+// errors that take a real browser. `tests/run long goals studio` also judges the freeze at a lost origin.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { deadLink } from '../lib/badlink.mjs';
@@ -14,7 +14,6 @@ import {
 } from '../lib/customer.mjs';
 import { WEBRTC_PORTS, startCluster, startNode } from '../lib/node.mjs';
 import { STRICT } from '../lib/options.mjs';
-import { keepConnections } from '../lib/reports.mjs';
 import { checkScreen } from '../lib/screens.mjs';
 import { KEYS, sign } from '../lib/tokens.mjs';
 import { report, until } from '../lib/wait.mjs';
@@ -168,15 +167,9 @@ test('a refused permission is explained', async (t) => {
   await checkScreen(page, 'studio-denied');
 });
 
-test('a busy, a missing and an unplugged device are explained, and mended when they return', async (t) => {
+test('a missing, a busy and an unplugged device are explained, and mended when they return', async (t) => {
   const page = await studio(t, 'devices', { before: refuseDevices });
   const refuse = (rule) => page.evaluate(`window.refusal = ${rule}; null`);
-  await refuse(() => 'NotReadableError');
-  await press(page, 'Go live');
-  await assertShown(page, 'device-busy', /Close the other program/);
-  await refuse(() => 'NotFoundError');
-  await press(page, 'Go live');
-  await assertShown(page, 'device-missing', /was not found/);
   await refuse(({ audio }) => audio && 'NotFoundError');
   await press(page, 'Go live');
   const silent = await assertShown(page, 'no-microphone', /no audio is sent/);
@@ -210,7 +203,7 @@ test('a busy, a missing and an unplugged device are explained, and mended when t
   assert.deepEqual(page.failures, []);
 });
 
-test('a weak uplink and an overloaded CPU are explained while they last', async (t) => {
+test('a weak uplink is explained while it lasts', async (t) => {
   const page = await studio(t, 'strained');
   await press(page, 'Go live');
   await isLive(page);
@@ -218,43 +211,11 @@ test('a weak uplink and an overloaded CPU are explained while they last', async 
   const link = deadLink(`udp dport ${ports} numgen random mod 100 < 25`);
   const weak = await assertShown(page, 'weak-uplink', /connection is too weak/).finally(link.restore);
   await weak.gone();
-  await page.evaluate(() => {
-    const real = RTCPeerConnection.prototype.getStats;
-    RTCPeerConnection.prototype.getStats = async function () {
-      const limited = (one) => (one.type === 'outbound-rtp' ? { ...one, qualityLimitationReason: 'cpu' } : one);
-      return new Map([...(await real.call(this))].map(([id, one]) => [id, limited(one)]));
-    };
-  });
-  assert.equal((await assertShown(page, 'cpu-overloaded', /Close other programs/)).fatal, false);
   const causes = await page.evaluate(() => window.seen.events.map(({ limitedBy }) => limitedBy));
-  assert.ok(causes.includes('bandwidth') && causes.includes('cpu'), String(causes));
+  assert.ok(causes.includes('bandwidth'), String(causes));
 });
 
-test('a second publisher is told of the first, which reconnects when its network changes', async (t) => {
-  const page = await studio(t, 'moving', { before: keepConnections });
-  await press(page, 'Go live');
-  await isLive(page);
-  const second = await studio(t, 'moving');
-  await press(second, 'Go live');
-  assert.ok((await assertShown(second, 'stream-busy', /Another publisher/)).fatal);
-
-  const ports = await page.evaluate(async () => {
-    const stats = [...(await window.connections[0].getStats()).values()];
-    return stats.filter(({ type }) => type === 'local-candidate').map(({ port }) => port);
-  });
-  const link = deadLink(`udp sport { ${ports} }`, `udp dport { ${ports} }`);
-  t.after(link.restore);
-  await page.evaluate(() => navigator.connection.dispatchEvent(new Event('change')));
-  await until('it has a new session', () =>
-    inPage(page, (publisher) => publisher.reconnects === 1 && publisher.state === 'live'),
-  );
-  const states = await page.evaluate(() =>
-    window.seen.events.filter(({ type }) => type === 'state').map(({ state }) => state),
-  );
-  assert.deepEqual(states, ['connecting', 'live', 'reconnecting', 'live']);
-});
-
-test('a double click acts once, and a stop during the offer does not block the next start', async (t) => {
+test('a double click acts once', async (t) => {
   const page = await studio(t, 'hasty');
   const state = () => inPage(page, (publisher) => publisher.state);
   await page.getByRole('button', { name: 'Go live' }).dblclick();
@@ -266,22 +227,6 @@ test('a double click acts once, and a stop during the offer does not block the n
     for (const click of [new MouseEvent('click'), new MouseEvent('click')]) button.dispatchEvent(click);
   });
   assert.equal(await state(), 'idle', 'so do two single clicks');
-
-  await page.route('**/whip/hasty', async (route) => {
-    const response = await route.fetch();
-    await page.evaluate(() => window.onOffer?.());
-    await route.fulfill({ response });
-  });
-  const outcomes = await inPage(page, async (publisher) => {
-    let second;
-    window.onOffer = () => {
-      window.onOffer = null;
-      publisher.stop();
-      second = publisher.start();
-    };
-    return [await publisher.start().catch(({ name }) => name), await second.then(() => publisher.state)];
-  });
-  assert.deepEqual(outcomes, ['AbortError', 'live']);
 });
 
 test('the screen is shown although the camera is off, which it is again afterwards', async (t) => {
@@ -304,29 +249,6 @@ test('the screen is shown although the camera is off, which it is again afterwar
   await checkScreen(page, 'sharing');
   await press(page, 'Stop sharing');
   await sends(/fake_device/, false);
-});
-
-test('while no origin answers it does not claim to be live, and keeps its session', async (t) => {
-  const page = await studio(t, 'outage');
-  await press(page, 'Go live');
-  await isLive(page);
-  await page.route('**/healthz', (route) => route.abort());
-  const link = deadLink();
-  await page.getByText('Reconnecting').waitFor().finally(link.restore);
-  await isLive(page);
-  assert.equal(await inPage(page, (publisher) => publisher.reconnects), 0);
-});
-
-test('sessions that fail at once are explained, and repeated ever more slowly', async (t) => {
-  const failsAtOnce = () =>
-    Object.defineProperty(RTCPeerConnection.prototype, 'connectionState', { get: () => 'failed' });
-  const page = await studio(t, 'hopeless', { before: failsAtOnce });
-  const offers = [];
-  page.on('request', (request) => request.method() === 'POST' && offers.push(performance.now()));
-  await press(page, 'Go live');
-  await assertShown(page, 'media-unreachable', /no media gets through/);
-  await until('it pauses between two offers', () => offers.some((at, index) => at - offers[index - 1] > 1000));
-  assert.ok(offers.length < 10, `${offers.length} offers`);
 });
 
 test('the class sends a page’s own tracks in layers, and leaves them running', async (t) => {

@@ -13,8 +13,6 @@ import { OUT, until } from '../lib/wait.mjs';
 const STREAM = 'paid/show';
 const PASSWORD = 'pässword: ✓';
 const PLAYERS = ['whep', 'hls'];
-/** Long enough for both players to start on a slow machine. */
-const SHORT_S = 10;
 /** The node's own machine needs no sign-in, unless it is behind a proxy. */
 const REMOTE = { extraHTTPHeaders: { 'x-forwarded-for': '192.0.2.7' } };
 
@@ -88,16 +86,6 @@ test('pages publish and play with the token in their address, and media requests
     media.filter(({ name }) => name.includes(token)),
     [],
   );
-
-  // A refused pass is renewed, but only once.
-  let renewals = 0;
-  page.on('request', (request) => {
-    if (request.url().includes(`/hls/${STREAM}/index.m3u8`)) renewals += 1;
-  });
-  const json = { type: 'not-allowed', detail: 'the pass in this address has expired' };
-  await page.route(/\/-\/~/, (route) => route.fulfill({ status: 403, json }));
-  await assertFails(page, 'hls', /the pass in this address has expired/);
-  assert.equal(renewals, 1);
   await close(page);
 });
 
@@ -111,17 +99,11 @@ test('without the right token, the pages say why, and the player asks for one', 
   await bothPlay(page);
   await page.goto(`${fixture.node.url}/play/other?compare=1&token=${viewerToken()}`);
   for (const which of PLAYERS) await assertFails(page, which, /^not-allowed: /);
-  await page.goto(`${fixture.node.url}/publish/other?source=pattern&autostart=1&width=320&height=180`);
-  await assertFails(page, 'publisher', /needs a token/);
-  await close(page);
-});
-
-test('a token that expires stops both players', async () => {
-  await publish();
-  const page = await fixture.open('expiry', `/play/${STREAM}?compare=1&token=${viewerToken(SHORT_S)}`);
-  await bothPlay(page);
+  await page.goto(`${fixture.node.url}/play/${STREAM}?compare=1&token=${viewerToken(-3600)}`);
   for (const which of PLAYERS) await assertFails(page, which, /^token-expired: /);
   await screenshot(page, 'expired');
+  await page.goto(`${fixture.node.url}/publish/other?source=pattern&autostart=1&width=320&height=180`);
+  await assertFails(page, 'publisher', /needs a token/);
   await close(page);
 });
 
