@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "for tests")]
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -10,7 +10,9 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use headwater_access::Access;
+use headwater_cluster::application::Application;
 use headwater_cluster::cluster::{Cluster, ClusterOptions};
+use headwater_cluster::id::NodeId;
 use headwater_config::{Schema, Tree};
 use headwater_hls::packager::Packager;
 use headwater_http::Peer;
@@ -20,8 +22,9 @@ use headwater_live::ingest::Publisher;
 use headwater_live::ownership::Standalone;
 use headwater_live::sessions::{Role, SessionHandle, SessionInfo, Sessions};
 use headwater_live::streams::Streams;
-use headwater_media::Broadcast;
+use headwater_media::{Broadcast, StreamName, WallTime};
 use headwater_relay::pulls::Pulls;
+use headwater_relay::wire::Load;
 use headwater_transcode::audio::AudioBridges;
 use http::request::Builder;
 use http::{Request, Response};
@@ -30,6 +33,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tower::ServiceExt as _;
 
+use crate::meeting::RelayTree;
 use crate::stream_rules::StreamRules;
 use crate::{Capability, Context};
 
@@ -53,14 +57,35 @@ pub struct TestNode {
 impl TestNode {
     /// With the configuration `toml`.
     pub async fn start(schemas: &[Schema], toml: &str) -> Self {
-        static STARTED: AtomicU32 = AtomicU32::new(0);
-        let (process, number) = (std::process::id(), STARTED.fetch_add(1, Ordering::Relaxed));
-        let folder = std::env::temp_dir().join(format!("headwater-capability-{process}-{number}"));
+        Self::start_in(new_folder(), schemas, toml, None).await
+    }
+
+    /// Its cluster has a second state machine, which `open` makes from the data folder.
+    pub async fn start_with<A: Application>(
+        schemas: &[Schema],
+        toml: &str,
+        open: impl FnOnce(&Path) -> A,
+    ) -> (Self, Arc<A>) {
+        let folder = new_folder();
+        let application = Arc::new(open(&folder));
+        let node = Self::start_in(folder, schemas, toml, Some(application.clone())).await;
+        (node, application)
+    }
+
+    async fn start_in(
+        folder: PathBuf,
+        schemas: &[Schema],
+        toml: &str,
+        application: Option<Arc<dyn Application>>,
+    ) -> Self {
         let mut config = Tree::parse(schemas, toml).unwrap();
         config.general.data.clone_from(&folder);
         let options =
             ClusterOptions::alone(&folder, "test".parse().unwrap(), config.cluster.region.clone());
-        let cluster = Box::pin(Cluster::open(options)).await.unwrap();
+        let cluster = match application {
+            Some(application) => Box::pin(Cluster::open_with(options, application)).await.unwrap(),
+            None => Box::pin(Cluster::open(options)).await.unwrap(),
+        };
         let (clock, access) = (Clock::start(), Access::new(config.auth.open));
         let startup = Arc::new(config);
         let (current, reloads) = watch::channel(Arc::clone(&startup));
@@ -86,6 +111,11 @@ impl TestNode {
         });
         let (router, tasks) = Default::default();
         Self { context, rules, schemas: schemas.to_vec(), current, router, tasks, folder }
+    }
+
+    /// Puts the configuration's keys, users and rules in force.
+    pub fn apply_access_settings(&self) {
+        self.context.access.configure(self.context.config().access_settings().unwrap());
     }
 
     /// Serves a capability's routes and operations, and runs it.
@@ -158,5 +188,28 @@ impl Drop for TestNode {
         if let Err(error) = std::fs::remove_dir_all(&self.folder) {
             tracing::warn!(%error, "cannot remove a test's folder");
         }
+    }
+}
+
+fn new_folder() -> PathBuf {
+    static STARTED: AtomicU32 = AtomicU32::new(0);
+    let (process, number) = (std::process::id(), STARTED.fetch_add(1, Ordering::Relaxed));
+    std::env::temp_dir().join(format!("headwater-capability-{process}-{number}"))
+}
+
+/// The relay tree of a node that is alone.
+pub struct NoRelays;
+
+impl RelayTree for NoRelays {
+    fn planned_parents(&self, _: &StreamName, _: NodeId) -> Vec<u64> {
+        Vec::new()
+    }
+
+    fn load(&self) -> Load {
+        Load::default()
+    }
+
+    fn subscribed_at(&self, _: &StreamName) -> Option<WallTime> {
+        None
     }
 }
