@@ -5,6 +5,8 @@ mod changes;
 mod reading;
 mod replays;
 mod sale;
+#[cfg(test)]
+mod tests;
 
 use std::sync::Arc;
 
