@@ -2,6 +2,7 @@
 
 mod audit;
 mod entries;
+mod origins;
 mod storage;
 mod tokens;
 
@@ -23,14 +24,30 @@ section! {
         headers: Vec<Header> = Vec::new();
         /// A reload refuses "refused".
         note: Option<String> = None;
+        /// A stored entry may name only one that the file names too.
+        folder: Option<String> = None;
+        /// Whether it is used.
+        enabled: bool = true;
     }
 }
+
+const FOLDER_REFUSAL: &str = "folder: name it in the file first";
+const FOLDER_WARNING: &str = "folder: the files in the old one are no longer listed";
 
 impl List for Target {
     const TRAITS: Traits = Traits { is_checked_at_reload: true, stored_max: 12, ..Traits::PLAIN };
 
     fn validate(&self, _: &mut Vec<String>) -> Result<(), String> {
         Ok(())
+    }
+
+    fn warnings_of_change(&self, old: &Self) -> Vec<String> {
+        Vec::from_iter((self.folder != old.folder).then(|| FOLDER_WARNING.to_owned()))
+    }
+
+    fn check_reach(&self, file: &Tree) -> Result<(), String> {
+        let is_in_file = file.list::<Self>().iter().any(|target| target.folder == self.folder);
+        if self.folder.is_none() || is_in_file { Ok(()) } else { Err(FOLDER_REFUSAL.to_owned()) }
     }
 }
 

@@ -191,3 +191,37 @@ async fn a_patch_of_one_named_item_keeps_the_others() {
     )
     .await;
 }
+
+#[tokio::test]
+async fn an_entry_that_is_turned_off_and_on_keeps_its_secrets() {
+    let rig = Rig::start("").await;
+    let in_force = || rig.node.context.config().list::<Target>()[0].clone();
+    let entry = json!({ "to": "https://u:hush@a.test/hush", "token": "hush" });
+    rig.ok("PUT settings/targets/a", entry).await;
+    let original = in_force();
+
+    rig.ok("PATCH settings/targets/a", json!({ "enabled": false })).await;
+    assert_eq!(in_force(), Target { enabled: false, ..original.clone() });
+    rig.ok("PATCH settings/targets/a", json!({ "enabled": true })).await;
+    assert_eq!(in_force(), original);
+}
+
+#[tokio::test]
+async fn the_answer_to_a_change_has_its_sections_warning_of_what_is_lost() {
+    let rig = Rig::start("[[targets]]\nfolder = 'old'\n[[targets]]\nfolder = 'new'").await;
+    let is_warned = |answer: &Value| answer["warnings"].to_string().contains(FOLDER_WARNING);
+    let stored = rig.ok("PUT settings/targets/a", json!({ "folder": "old" })).await;
+    assert!(!is_warned(&stored), "{stored}");
+    let moved = rig.ok("PATCH settings/targets/a", json!({ "folder": "new" })).await;
+    assert!(is_warned(&moved), "{moved}");
+}
+
+#[tokio::test]
+async fn a_deleted_entry_can_be_stored_again_as_it_was_read() {
+    let rig = Rig::start("").await;
+    rig.ok("PUT settings/targets/a", json!({ "note": "kept" })).await;
+    let read = rig.get("settings/targets/a").await;
+    rig.ok("DELETE settings/targets/a", json!({})).await;
+    let (status, stored) = rig.send("PUT settings/targets/a", read).await;
+    assert_eq!((status, &stored["note"]), (201, &json!("kept")));
+}
