@@ -1,11 +1,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use headwater_access::signing::sign;
 use headwater_config::Tree;
 use headwater_context::Capability as _;
 use headwater_context::meeting::Scenes as _;
 use headwater_context::testing::{OPERATOR, STRANGER, TestNode};
 use headwater_context::versions::NodeVersions;
+use headwater_media::StreamName;
+use serde_json::json;
 
 use crate::{SCHEMA, Sports};
 
@@ -55,6 +58,51 @@ async fn an_event_is_taken_from_a_publisher_of_a_live_stream_within_the_limits()
 }
 
 #[tokio::test]
+async fn a_refused_event_names_its_cause() {
+    let (node, _) = start("").await;
+    let _live = node.publish("a/b").await;
+    let in_two_hours = node.context.clock.now().0 / 1_000 + 7_200_000;
+    for (stream, event, expected_status, cause) in [
+        ("a/none", json!({ "track": "a", "data": 1 }), 404, "a/none"),
+        ("a/b", json!({ "track": "a", "data": "x".repeat(9_000) }), 413, "the limit is 8192"),
+        ("a/b", json!({ "track": "a", "data": 1, "at": in_two_hours }), 400, "30 minutes"),
+        ("a/b", json!({ "track": "", "data": 1 }), 400, "`track`"),
+    ] {
+        let request = format!("POST /api/v1/streams/{stream}/-/events");
+        let (status, problem) = node.send(OPERATOR, &request, &event.to_string()).await;
+        assert_eq!(status, expected_status, "{problem}");
+        assert!(problem["detail"].as_str().unwrap().contains(cause), "{problem}");
+    }
+}
+
+#[tokio::test]
+async fn on_a_node_with_keys_an_event_needs_a_token_that_may_publish() {
+    const SECRET: &str = "a-made-up-secret-of-more-than-32-bytes";
+    const YEAR_2100: u64 = 4_102_444_800;
+    let (node, _) = start(&format!("[[auth.keys]]\nsecret = '{SECRET}'")).await;
+    node.apply_access_settings();
+    let _live = node.publish("a/b").await;
+    let viewer = sign(SECRET, &json!({ "exp": YEAR_2100, "play": ["a/*"] })).unwrap();
+    let publisher = sign(SECRET, &json!({ "exp": YEAR_2100, "publish": ["a/*"] })).unwrap();
+    for peer in [OPERATOR, STRANGER] {
+        for (token, expected_status) in [("", 401), (&viewer, 403), (&publisher, 202)] {
+            let (status, answer) = node.send(peer, &format!("{EVENTS}?token={token}"), SCORE).await;
+            assert_eq!(status, expected_status, "from {peer}: {answer}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_caption_in_another_language_is_refused_with_the_declared_ones() {
+    let (node, _) = start("[[captions]]\nstreams = '**'\nlanguages = ['en', 'de']").await;
+    let _live = node.publish("a/b").await;
+    let (status, problem) =
+        node.send(OPERATOR, CAPTIONS, r#"{"language":"fr","text":"But"}"#).await;
+    assert_eq!(status, 400);
+    assert!(problem["detail"].as_str().unwrap().contains(r#""en", "de""#), "{problem}");
+}
+
+#[tokio::test]
 async fn a_caption_needs_a_declared_language_which_a_reload_may_add() {
     let (node, sports) = start("").await;
     let _live = node.publish("a/b").await;
@@ -85,6 +133,19 @@ async fn players_of_a_scene_wait_for_its_slowest_angle() {
         [Some(Duration::from_millis(1_200)), None]
     );
     assert_eq!(sports.angles_of(&b), [a, b]);
+}
+
+#[tokio::test]
+async fn each_angle_gets_its_own_offset_and_its_scenes_choice_of_clock() {
+    let scene = "[[angles]]\nstreams = ['a', 'b']\noffsets = ['0s', '9s']\nencoder_clock = false";
+    let (node, sports) = start(scene).await;
+    sports.apply_angles();
+    let settings = node.context.streams.event_settings().read();
+    for (stream, seconds) in [("a", 0), ("b", 9)] {
+        let angle = &settings.angles[&StreamName::parse(stream).unwrap()];
+        assert_eq!(angle.offset, Duration::from_secs(seconds));
+        assert!(!angle.uses_encoder_clock);
+    }
 }
 
 #[tokio::test]
