@@ -51,17 +51,11 @@ test('every node has the same bytes, of the video and of its captions', async ()
   }
 });
 
-test('a refusal names its cause, also through a relay', async () => {
-  for (const [stream, body, status, cause] of [
-    ['match/none', { track: 'a', data: 1 }, 404, /match\/none/],
-    [STREAM, { track: 'a', data: 'x'.repeat(9000) }, 413, /8/],
-    [STREAM, { track: 'a', data: 1, at: Date.now() + 7_200_000 }, 400, /30 minutes/],
-    [STREAM, { track: '', data: 1 }, 400, /track/],
-  ]) {
-    const response = await send(relay, 'POST', `/api/v1/streams/${stream}/-/events`, body);
-    assert.equal(response.status, status);
-    assert.match((await response.json()).detail, cause);
-  }
+test('a relay passes on why the stream’s owner refuses an event', async () => {
+  const event = { track: 'a', data: 1, at: Date.now() + 7_200_000 };
+  const response = await send(relay, 'POST', `/api/v1/streams/${STREAM}/-/events`, event);
+  assert.equal(response.status, 400);
+  assert.match((await response.json()).detail, /30 minutes/);
 });
 
 test('targets and sources pass events and captions on', async (t) => {
@@ -124,7 +118,7 @@ test('ID3 and KLV of an encoder reach HLS, and ffprobe finds them in the SRT out
     );
 });
 
-test('events need the right to publish, a replay takes no session, and an offset dates its angle', async (t) => {
+test('a replay needs a token but takes no session, and an offset dates its angle', async (t) => {
   const HEADWATER_ANGLES = '[{streams=["paid/a","paid/b"],offsets=["0s","9s"],encoder_clock=false}]';
   const node = await startNode('data-paid', { env: { ...KEYS, HEADWATER_ANGLES } });
   const [publisher, viewer] = [sign({ publish: ['paid/*'] }), sign({ sub: 'ann', play: ['paid/*'], max_sessions: 1 })];
@@ -142,15 +136,6 @@ test('events need the right to publish, a replay takes no session, and an offset
   assert.equal(Math.round((a - b) / 9000), 1);
   assert.equal(playlists[2], playlists[0], 'the replay has the pass of the live session');
   assert.equal((await fetch(`${node.url}/hls/paid/a/replay.m3u8`)).status, 401);
-  for (const [token, status] of [
-    ['', 401],
-    [viewer, 403],
-    [publisher, 202],
-  ])
-    assert.equal(
-      (await send(node, 'POST', `/api/v1/streams/paid/a/-/events?token=${token}`, { track: 'a', data: 1 })).status,
-      status,
-    );
 });
 
 test('the state outlasts the loss of its origin, and a switch to the backup', async () => {

@@ -1,4 +1,5 @@
-// A sale by its API, on an origin and two relays: rights, secrets, proof, webhooks and results.
+// A sale on an origin and two relays, with its secrets, proof, webhook and clips. The tests build on each other.
+// Its rules are tested in origin/room/src/api/tests.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { createHash, createPublicKey, verify as verifySignature } from 'node:crypto';
@@ -50,61 +51,32 @@ after(async () => {
   hooks.stop();
 });
 
-test('only a clerk of this room runs its sale', async () => {
-  const others = [
-    bob,
-    at(origin, { api: true }),
-    at(origin, { room: 'moderate' }),
-    at(origin, { room: 'clerk', play: 'sale/autumn' }),
-  ];
-  for (const caller of others) assert.equal((await caller.api('PUT', 'sale', TERMS)).status, 403);
-  const headers = { authorization: `Bearer ${bob.token}` };
-  const onOwnMachine = await fetch(`${origin.url}/api/v1/rooms/${STREAM}/-/log?private=1`, { headers });
-  assert.equal(onOwnMachine.status, 403);
-  assert.equal((await clerk.api('POST', 'lots', CATALOGUE)).status, 404);
-  assert.equal((await clerk.api('PUT', 'sale', { ...TERMS, increments: [{ from: 5, step: 1 }] })).status, 400);
-  assert.equal((await clerk.must('PUT', 'sale', TERMS)).current, null);
-  assert.equal((await clerk.request('DELETE', `/api/v1/rooms/${STREAM}`)).status, 403);
+test('relays tell a clerk and an operator from a bidder', async () => {
+  assert.equal((await bob.api('PUT', 'sale', TERMS)).status, 403);
+  await clerk.must('PUT', 'sale', TERMS);
   assert.equal((await new Caller(far.url, STREAM, { admin: true }).api('GET', 'log?private=1')).status, 200);
 });
 
-test('a catalogue is checked by row, and a repeated import acts once', async () => {
-  const wrong = await clerk.api('POST', 'lots', `${CATALOGUE}4,Vase,$100,\n`);
-  assert.deepEqual([wrong.status, wrong.json.errors.map(({ row }) => row)], [400, [5]]);
-  assert.equal((await clerk.must('POST', 'lots?dry_run=1', CATALOGUE)).lots[1].reserve, SECRETS.reserve);
-  assert.deepEqual((await clerk.must('GET', 'lots')).lots, []);
-  const once = { 'idempotency-key': 'import' };
-  const first = await clerk.must('POST', 'lots', CATALOGUE, once);
-  assert.deepEqual(await clerk.must('POST', 'lots', CATALOGUE, once), first);
-  const again = await clerk.api('POST', 'lots', CATALOGUE);
-  assert.deepEqual([again.status, again.json.errors.map(({ row }) => row)], [409, [2, 3, 4]]);
+// The refusals of these two tests have secrets at hand, for which the nodes' logs are searched below.
+test('a catalogue is imported at one relay, and its changes are read at the other', async () => {
+  assert.equal((await clerk.api('POST', 'lots', `${CATALOGUE}4,Vase,$100,\n`)).status, 400);
+  await clerk.must('POST', 'lots?dry_run=1', CATALOGUE);
+  await clerk.must('POST', 'lots', CATALOGUE);
+  assert.equal((await clerk.api('POST', 'lots', CATALOGUE)).status, 409);
 
-  const page = await bob.read('lots?limit=2');
-  assert.deepEqual([page.json.lots.length, page.json.next], [2, '2']);
-  const known = { 'if-none-match': page.headers.get('etag') };
-  assert.equal((await bob.read('lots?limit=2', known)).status, 304);
+  const known = { 'if-none-match': (await bob.read('lots?limit=2')).headers.get('etag') };
   await clerk.must('PATCH', 'lots/2', { title: 'Walnut desk' });
   assert.equal((await bob.read('lots?limit=2', known)).json.lots[1].title, 'Walnut desk');
 });
 
-test('maximums bid, limits hold, and the hammer falls on the bid that the clerk has seen', async () => {
+test('bidders at two relays bid, and they and the webhook are told the results', async () => {
   feeds = { ann: await ann.listen(), bob: await bob.listen() };
   await clerk.must('POST', 'lots/1/open');
   receipts.push(await ann.send({ kind: 'max-bid', lot: '1', amount: SECRETS.maximum + 999 }));
   receipts.push(await ann.send({ kind: 'max-bid', lot: '3', amount: SECRETS.early }));
-  const seen = (await clerk.must('GET', 'lots/1')).bid;
-  const reasonOf = async (caller, more) => (await caller.send({ kind: 'bid', lot: '1', ...more })).reason;
-  assert.deepEqual(
-    [
-      await reasonOf(ann, { amount: 20_000 }),
-      await reasonOf(bob, { amount: 20_001 }),
-      await reasonOf(bob, { amount: 51_000 }),
-      await reasonOf(bob, { amount: 20_000, currency: 'GBP' }),
-    ],
-    ['already-leading', 'off-step', 'over-limit', 'invalid'],
-  );
+  assert.equal((await ann.send({ kind: 'bid', lot: '1', amount: 20_000 })).reason, 'already-leading');
+  assert.equal((await bob.send({ kind: 'bid', lot: '1', amount: 51_000 })).reason, 'over-limit');
   receipts.push(await bob.send({ kind: 'bid', lot: '1', amount: 20_000 }));
-  assert.equal((await clerk.api('POST', 'lots/1/close', { seq: seen })).status, 409);
   await clerk.hammer('1');
   await clerk.must('POST', 'lots/1/reopen');
   await until('a second of the lot is recorded', async () => {
@@ -185,7 +157,6 @@ test('the log and the receipts verify, by our command and by Node’s own crypto
   assert.equal(verify(forBidders, { receipts, keys }).match(/signature is right/g).length, 3);
   assert.match(verify(forClerk), /follows the rules: 3 lots/);
   assert.throws(() => verify(forBidders, { receipts: { ...receipts[2], amount: 30_000 }, keys }), /`amount` differs/);
-  assert.equal((await at(far, { sub: 'guest', room: 'chat' }).read('log')).status, 403);
 
   const entries = forClerk.trim().split('\n').map(JSON.parse);
   for (const { hash, private: secret, ...members } of entries) {
@@ -224,56 +195,4 @@ test('the results keep their links while the recordings’ storage fails', async
   fs.symlinkSync(folder, folder);
   assert.equal((await fetch(`${near.url}/api/v1/recordings?stream=${STREAM}`)).status, 503);
   assert.equal(await link(), working);
-});
-
-test('a corrected file keeps sold lots and absent columns, and warns of what may be lost', async () => {
-  await clerk.must('PATCH', 'lots/3', { reserve: 30_000 });
-  const { warnings } = await clerk.must('POST', 'lots?update=1', 'Lot,Title\n1,Watch\n2A,Chair\n3,Globe\n');
-  assert.match(warnings.join('\n'), /stay as they are: 1\n.*keep their maximums.*: 3$/);
-  assert.deepEqual(
-    (await clerk.must('GET', 'lots')).lots.map(({ title, start }) => `${title} ${start}`),
-    ['=Clock 10000', 'Walnut desk 10000', 'Chair 1000', 'Globe 10000'],
-  );
-  const cleared = await clerk.must('POST', 'lots?update=1&dry_run=1', 'Lot,Title,Reserve\n2A,Chair,5\n3,Globe,\n');
-  assert.deepEqual(cleared.warnings, ['these lots lose their reserve: 3']);
-});
-
-test('after the next sale has begun, the first has the same results and the log still verifies', async () => {
-  await clerk.must('PUT', 'bidders/012', { name: 'Ann Example-Smith' });
-  for (const caller of [bob, at(origin, { api: true })]) {
-    assert.equal((await caller.api('PUT', 'bidders/bob', { bid_limit: 1e9 })).status, 403);
-    assert.equal((await caller.api('POST', 'sale/next', { force: true })).status, 403);
-  }
-  assert.equal((await clerk.api('PUT', 'bidders/12', { bid_limit: '5' })).status, 400);
-  const results = await clerk.must('GET', 'results.csv');
-  assert.match(results, /sold,12,Ann Example-Smith,/);
-  assert.match((await clerk.api('POST', 'sale/next')).json.detail, /still waiting/);
-  await clerk.must('POST', 'sale/next', { title: 'Summer', force: true });
-  await clerk.must('PUT', 'sale', { currency: 'JPY' });
-  await clerk.must('POST', 'lots', 'Lot,Title\n1,Fan\n');
-  await clerk.must('POST', 'lots/1/pass');
-
-  assert.equal(await clerk.must('GET', 'results.csv?sale=1'), results);
-  assert.match(await clerk.must('GET', 'results.csv?sale=2'), /Fan,unsold.*JPY/);
-  assert.equal((await clerk.api('GET', 'results.csv?sale=3')).status, 404);
-  assert.match(verify(await clerk.must('GET', 'log?private=1'), { receipts }), /follows the rules: 5 lots/);
-  const { lot } = JSON.parse((await until('the webhook has the new lot', () => hooks.requests[4])).body);
-  assert.deepEqual([lot.sale, lot.lot], [2, '1']);
-});
-
-test('outside a sale, a lot may still be named like a sale’s path', async () => {
-  const operator = new Caller(origin.url, 'plain', { admin: true });
-  for (const lot of ['a/open', 'a/ask', 'a/bids/1']) await operator.must('PUT', `lots/${lot}`, { start: 5 });
-  await operator.must('POST', 'lots/a/bids/1/close', 'no JSON');
-  const { lots } = await origin.api('/api/v1/rooms/plain');
-  assert.deepEqual(
-    lots.map(({ lot, state }) => `${lot} ${state}`),
-    ['a/ask open', 'a/bids/1 closed', 'a/open open'],
-  );
-  assert.equal((await operator.api('PUT', `lots/${encodeURIComponent('7\u202e')}`, {})).status, 400);
-  const headers = { authorization: `Bearer ${bob.token}` };
-  const closing = await fetch(`${origin.url}/api/v1/rooms/plain/-/lots/a/ask/close`, { method: 'POST', headers });
-  assert.equal(closing.status, 200, 'the node’s own machine closes a plain lot with any token');
-  const bidder = new Caller(origin.url, 'plain', { play: 'plain', room: 'bid', sub: 'ann' });
-  assert.equal((await bidder.send({ kind: 'bid', lot: 'a/open', amount: 0 })).reason, 'too-low');
 });
