@@ -81,6 +81,8 @@ test('a player says so while no node answers, and plays from the first that retu
   for (const node of nodes) node.kill();
   await clock.pass(8000);
   assert.deepEqual([viewer.player.state, viewer.player.error.code], ['reconnecting', 'unreachable']);
+  assert.deepEqual(viewer.seen.states, ['connecting', 'playing', 'reconnecting']);
+  assert.deepEqual(viewer.seen.errors, ['unreachable']);
   nodes[2].start();
   await viewer.plays({ node: nodes[2] });
 });

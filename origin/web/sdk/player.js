@@ -765,8 +765,10 @@ export class Player extends PlayerBase {
     }
     const { stats, state } = await engine.measure(latency);
     if (engine !== this.#engine) return;
+    // WebRTC reports 'playing' until it has been silent for seconds.
+    const isCutOff = this.route?.allDown && engine.name === 'webrtc' && stats.received === this.#mediaStats.received;
     this.#mediaStats = stats;
-    if (state === 'playing' && !this.video.paused) {
+    if (state === 'playing' && !this.video.paused && !isCutOff) {
       if (this.video.videoWidth === 0 || !this.#getsFrameCallbacks) this.#hold.drop();
       this.#onPlaying();
     } else if (state && state !== 'playing' && this.state !== 'paused' && !this.route?.allDown) {
