@@ -164,7 +164,7 @@ async fn running() -> (Server, Rig) {
     (server, rig)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn every_route_answers_with_its_type_and_its_cache_rule() {
     let (server, _rig) = running().await;
     for (path, content_type, cache) in [
@@ -200,7 +200,7 @@ async fn every_route_answers_with_its_type_and_its_cache_rule() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn bad_requests_get_their_problem_type_immediately() {
     let (server, _rig) = running().await;
     for (path, status, slug) in [
@@ -227,7 +227,7 @@ async fn bad_requests_get_their_problem_type_immediately() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn other_methods_get_405_and_options_answers_cors_preflights() {
     let (server, _rig) = running().await;
     let answer = server.send(Method::POST, "/hls/a/index.m3u8", &[]).await;
@@ -240,7 +240,7 @@ async fn other_methods_get_405_and_options_answers_cors_preflights() {
     assert!(allowed.contains("Range") && allowed.contains("Authorization"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn every_request_is_access_checked() {
     let (server, _rig) = running().await;
     let far = "192.0.2.1".parse().unwrap();
@@ -251,7 +251,7 @@ async fn every_request_is_access_checked() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_blocking_reload_is_answered_by_the_part_it_waits_for() {
     let (server, mut rig) = running().await;
     let waiting = server.begin("/hls/a/-/video/index.m3u8?_HLS_msn=3&_HLS_part=2").await;
@@ -266,7 +266,7 @@ async fn a_blocking_reload_is_answered_by_the_part_it_waits_for() {
     assert!(answer.text().contains("TYPE=PART,URI=\"3.3.m4s\""), "{}", answer.text());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_hinted_part_and_an_open_segment_are_sent_when_complete() {
     let (server, mut rig) = running().await;
     let part = server.begin("/hls/a/-/video/3.2.m4s").await;
@@ -287,7 +287,7 @@ async fn a_hinted_part_and_an_open_segment_are_sent_when_complete() {
     assert_eq!(segment.body, sum);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_hint_beyond_the_groups_end_resolves_to_the_next_groups_first_part() {
     let (server, mut rig) = running().await;
     let part = server.begin("/hls/a/-/video/3.2.m4s").await;
@@ -302,7 +302,7 @@ async fn a_hint_beyond_the_groups_end_resolves_to_the_next_groups_first_part() {
     assert_eq!(part.header(ETAG), first.header(ETAG));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_blocking_request_times_out_with_503_after_three_target_durations() {
     let server = Server::new();
     let mut rig = server.video();
@@ -321,7 +321,7 @@ async fn a_blocking_request_times_out_with_503_after_three_target_durations() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_stream_that_has_just_begun_is_waited_for() {
     let server = Server::new();
     let multivariant = server.begin("/hls/a/index.m3u8").await;
@@ -342,7 +342,7 @@ async fn a_stream_that_has_just_begun_is_waited_for() {
     assert_eq!(began.elapsed().as_secs(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn waiting_requests_are_limited() {
     let options = HlsOptions { waiting: 2, ..HlsOptions::default() };
     let server = Server::with(options, Arc::new(NoDemand));
@@ -365,7 +365,7 @@ async fn waiting_requests_are_limited() {
     assert_eq!(fourth.await.unwrap().status, 200);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn all_encodings_carry_the_same_text_and_are_compressed_once() {
     let (server, _rig) = running().await;
     for path in ["/hls/a/-/video/index.m3u8", "/hls/a/index.m3u8"] {
@@ -398,7 +398,7 @@ async fn all_encodings_carry_the_same_text_and_are_compressed_once() {
     assert_eq!(first.as_ptr(), second.as_ptr(), "the same bytes for all");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn media_answers_ranges_and_conditions() {
     let (server, _rig) = running().await;
     let path = "/hls/a/-/video/1.m4s";
@@ -419,7 +419,7 @@ async fn media_answers_ranges_and_conditions() {
     assert_eq!(server.get_with(path, &stale).await.status, 200);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn head_ignores_ranges() {
     let (server, _rig) = running().await;
     let path = "/hls/a/-/video/0.0.m4s";
@@ -431,7 +431,7 @@ async fn head_ignores_ranges() {
     assert_eq!(head.header(CONTENT_LENGTH), whole.body.len().to_string());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_multivariant_playlist_offers_each_audio_codec_aac_first() {
     let options = HlsOptions { audio: AudioChoice::Both, ..HlsOptions::default() };
     let server = Server::with(options, Arc::new(NoDemand));
@@ -478,7 +478,7 @@ async fn the_multivariant_playlist_offers_each_audio_codec_aac_first() {
     assert_eq!(server.get("/hls/a/-/audio/0.0.m4s").await.header(CONTENT_TYPE), "audio/mp4");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn audio_only_and_video_only_streams_have_variants() {
     let server = Server::new();
     let mut audio = Rig::on(&server.broadcast, "audio", opus());
@@ -495,7 +495,7 @@ async fn audio_only_and_video_only_streams_have_variants() {
     assert!(!text.contains("AUDIO="), "{text}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_codec_that_hls_cannot_carry_is_left_out_and_named_if_nothing_remains() {
     let server = Server::new();
     let mut video = Rig::on(&server.broadcast, "video", vp8());
@@ -511,7 +511,7 @@ async fn a_codec_that_hls_cannot_carry_is_left_out_and_named_if_nothing_remains(
     assert!(text.contains("-/audio/index.m3u8") && !text.contains("-/video/"), "{text}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_player_counts_as_one_viewer_with_audio_only_or_both_playlists() {
     let (server, _rig) = running().await;
     Rig::on(&server.broadcast, "audio", opus()).group_of_seconds(2);
@@ -524,7 +524,7 @@ async fn a_player_counts_as_one_viewer_with_audio_only_or_both_playlists() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn head_requests_do_not_count_as_viewers() {
     let (server, _rig) = running().await;
     let name = headwater_media::StreamName::parse("a").unwrap();
@@ -536,7 +536,7 @@ async fn head_requests_do_not_count_as_viewers() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_delta_update_is_given_where_it_is_shorter() {
     let (server, mut rig) = running().await;
     let path = "/hls/a/-/video/index.m3u8?_HLS_skip=YES";

@@ -2,7 +2,7 @@
 
 use super::*;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn requests_start_a_transcode_and_wait_for_it() {
     let bridge = Arc::new(FakeDemand::default());
     let options = HlsOptions { audio: AudioChoice::Both, ..HlsOptions::default() };
@@ -23,7 +23,7 @@ async fn requests_start_a_transcode_and_wait_for_it() {
     assert_eq!(playlist.await.unwrap().status, 200);
     // Playing the source audio keeps the other listed codec's transcode alive.
     server.settle().await;
-    let began = std::time::Instant::now();
+    let began = tokio::time::Instant::now();
     bridge.wanted.lock().unwrap().clear();
     while !bridge.wanted.lock().unwrap().contains(&AudioCodec::Aac) {
         assert!(began.elapsed().as_secs() < 10, "the transcode was not kept alive");
@@ -32,7 +32,7 @@ async fn requests_start_a_transcode_and_wait_for_it() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_young_stream_is_listed_once_its_transcoded_audio_has_a_whole_segment() {
     let server = Server::with(HlsOptions::default(), Arc::new(FakeDemand::default()));
     let mut audio = Rig::on(&server.broadcast, "audio", opus());
@@ -48,7 +48,7 @@ async fn a_young_stream_is_listed_once_its_transcoded_audio_has_a_whole_segment(
     assert!(server.get("/hls/a/-/audio-aac/index.m3u8").await.text().contains("#EXTINF"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn only_the_configured_codecs_are_listed() {
     for (choice, listed, left_out) in [
         (AudioChoice::Aac, "-/audio-aac/", "-/audio/"),

@@ -2,7 +2,7 @@
 
 use super::*;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn media_that_a_player_knows_of_from_another_node_is_waited_for() {
     let server = Server::with(HlsOptions::default(), Arc::new(FakeDemand::default()));
     let mut waiting = Vec::new();
@@ -21,7 +21,7 @@ async fn media_that_a_player_knows_of_from_another_node_is_waited_for() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn media_older_than_the_pulled_backlog_gets_404_immediately() {
     let server = Server::with(HlsOptions::default(), Arc::new(FakeDemand::default()));
     let mut video = server.video();

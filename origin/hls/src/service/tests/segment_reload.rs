@@ -2,7 +2,7 @@
 
 use super::*;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_reload_without_a_part_waits_for_the_complete_segment() {
     let (server, mut video) = running().await;
     let path = "/hls/a/-/video/index.m3u8?_HLS_msn=3";

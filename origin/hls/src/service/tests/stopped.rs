@@ -1,10 +1,10 @@
 //! Renditions that stop, with their stream or before it.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use super::*;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_switch_to_an_unsupported_codec_fails_waiting_requests() {
     let (server, rig) = running().await;
     let waiting = server.begin("/hls/a/-/video/index.m3u8?_HLS_msn=3&_HLS_part=2").await;
@@ -14,7 +14,7 @@ async fn a_switch_to_an_unsupported_codec_fails_waiting_requests() {
     assert_eq!(server.get("/hls/a/-/video/2.m4s").await.status, 200, "still to be played");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn shutdown_fails_current_and_new_waits_with_503() {
     let (server, mut rig) = running().await;
     let next = "/hls/a/-/video/index.m3u8?_HLS_msn=3&_HLS_part=2";
@@ -32,7 +32,7 @@ async fn shutdown_fails_current_and_new_waits_with_503() {
     assert_eq!(server.get(next).await.status, 200);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_ended_broadcast_answers_waiting_requests_and_lingers() {
     let (server, mut rig) = running().await;
     let waiting = server.begin("/hls/a/-/video/index.m3u8?_HLS_msn=4&_HLS_part=0").await;
@@ -85,7 +85,7 @@ async fn a_player_that_starts_when_the_stream_has_ended_or_is_about_to_gets_its_
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_returning_track_continues_its_rendition() {
     let server = Server::new();
     let mut audio = Rig::on(&server.broadcast, "audio-aac", aac());
@@ -105,7 +105,7 @@ async fn a_returning_track_continues_its_rendition() {
     assert_eq!(text.matches("#EXT-X-GAP").count(), 2, "{text}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_player_that_loads_a_gap_gets_an_empty_segment_that_no_cache_keeps() {
     let server = Server::new();
     let mut video = server.video();
@@ -126,7 +126,7 @@ async fn a_player_that_loads_a_gap_gets_an_empty_segment_that_no_cache_keeps() {
     assert_eq!(server.get(&format!("/hls/a/-/video/{segment}")).await.status, 404);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_rendition_of_a_removed_track_is_unlisted() {
     let (server, mut video) = running().await;
     let mut audio = Rig::on(&server.broadcast, "audio", aac());
@@ -149,7 +149,7 @@ async fn the_rendition_of_a_removed_track_is_unlisted() {
     waiting.abort();
     let gone = async {
         while server.get("/hls/a/-/audio/2.0.m4s").await.status == 200 {
-            tokio::task::yield_now().await;
+            tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
     tokio::time::timeout(Duration::from_secs(10), gone)
@@ -164,7 +164,7 @@ async fn the_rendition_of_a_removed_track_is_unlisted() {
     assert_eq!(server.get("/hls/a/-/audio/index.m3u8").await.status, 200);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn stalled_audio_is_unlisted_until_it_resumes() {
     let (server, mut video) = running().await;
     let mut audio = Rig::on(&server.broadcast, "audio", aac());
@@ -188,7 +188,7 @@ async fn stalled_audio_is_unlisted_until_it_resumes() {
     assert!(server.get(playlist).await.text().contains("6.0.m4s"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn requests_waiting_for_stalled_audio_get_404() {
     let (server, mut video) = running().await;
     let mut audio = Rig::on(&server.broadcast, "audio", aac());
@@ -204,7 +204,7 @@ async fn requests_waiting_for_stalled_audio_get_404() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn stalled_video_is_unlisted_until_it_resumes() {
     let (server, mut video) = running().await;
     let mut audio = Rig::on(&server.broadcast, "audio", aac());
@@ -227,7 +227,7 @@ async fn stalled_video_is_unlisted_until_it_resumes() {
     assert!(server.get("/hls/a/index.m3u8").await.text().contains("-/video/index.m3u8"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn audio_stays_listed_when_video_resumes_first_after_a_reconnect() {
     let (server, mut video) = running().await;
     let mut audio = Rig::on(&server.broadcast, "audio", aac());
@@ -240,7 +240,7 @@ async fn audio_stays_listed_when_video_resumes_first_after_a_reconnect() {
     assert!(server.get("/hls/a/index.m3u8").await.text().contains("-/audio/index.m3u8"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn audio_that_stalled_before_the_stream_was_pulled_is_unlisted() {
     let server = Server::new();
     let mut audio = Rig::on(&server.broadcast, "audio", aac());
@@ -264,7 +264,7 @@ async fn ended_server(options: HlsOptions, demand: Arc<dyn Demand>) -> Server {
     server
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn media_of_the_previous_broadcast_lingers_after_the_next_starts() {
     let server = ended_server(HlsOptions::default(), Arc::new(NoDemand)).await;
     let media = ["0.m4s", "0.1.m4s", "init-0.mp4"].map(|file| format!("/hls/a/-/video/{file}"));
@@ -292,7 +292,7 @@ async fn media_of_the_previous_broadcast_lingers_after_the_next_starts() {
     assert_eq!(server.get(&segment(1)).await.status, 200, "from the previous broadcast");
     let gone = async {
         while server.get(&segment(1)).await.status == 200 {
-            tokio::task::yield_now().await;
+            tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
     tokio::time::timeout(Duration::from_secs(10), gone)
@@ -300,7 +300,7 @@ async fn media_of_the_previous_broadcast_lingers_after_the_next_starts() {
         .expect("removed after the linger time");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_truncated_segment_is_served_complete_from_the_next_broadcast() {
     let server = Server::with(HlsOptions::default(), Arc::new(NoDemand));
     let mut truncated = server.video();
@@ -321,7 +321,7 @@ async fn a_truncated_segment_is_served_complete_from_the_next_broadcast() {
     assert_eq!(server.get("/hls/a/-/video/0.m4s").await.status, 200, "from the previous broadcast");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn new_players_wait_for_a_pending_broadcast_instead_of_an_ended_one() {
     let bridge = Arc::new(FakeDemand::default());
     let short = HlsOptions { ready_timeout: Duration::from_millis(50), ..HlsOptions::default() };
