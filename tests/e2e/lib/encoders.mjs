@@ -1,51 +1,24 @@
 // ffmpeg as a publisher, by SRT, RTMP and WHIP.
 import { BAND_DIVISOR, COLUMNS, VALUE_BITS, check } from '../../../origin/web/js/clockcode.js';
+import { audioOptions, h264Options, livePattern, loopedClip } from './clips.mjs';
 import { Program } from './processes.mjs';
 import { STATIC_FFMPEG } from './tools.mjs';
 
 /** Debian's ffmpeg. */
 const FFMPEG = 'ffmpeg';
 
-const source = ({ size = '640x360', rate = 30 } = {}) => [
-  '-hide_banner',
-  '-nostdin',
-  '-loglevel',
-  'warning',
-  '-re',
-  '-f',
-  'lavfi',
-  '-i',
-  `testsrc2=size=${size}:rate=${rate}`,
-  '-re',
-  '-f',
-  'lavfi',
-  '-i',
-  'sine=frequency=440:beep_factor=2:sample_rate=48000',
-];
-/** `gop` is in frames; with `clock` the frames carry the clock code of `clockcode.js`. */
-const video = ({ size = '640x360', rate = 30, gop = rate * 2, clock = false } = {}) => [
-  ...(clock ? ['-vf', clockFilter(size, Date.now())] : []),
-  '-c:v',
-  'libx264',
-  '-preset',
-  'ultrafast',
-  '-tune',
-  'zerolatency',
-  '-profile:v',
-  'baseline',
-  '-pix_fmt',
-  'yuv420p',
-  '-b:v',
-  '1M',
-  '-g',
-  String(gop),
-  '-sc_threshold',
-  '0',
-  '-bf',
-  '0',
-];
-const aac = ['-c:a', 'aac', '-b:a', '96k', '-ar', '48000', '-ac', '2'];
-const opus = ['-c:a', 'libopus', '-b:a', '64k', '-ar', '48000', '-ac', '2'];
+const QUIET = ['-hide_banner', '-nostdin', '-loglevel', 'warning'];
+
+/**
+ * ffmpeg's arguments up to the output, for the options of `loopedClip`. With `clock` the frames carry the clock code of
+ * `clockcode.js`, which takes a live encoder.
+ */
+function pattern(options) {
+  const { clock = false, size = '640x360', audio = 'aac', more = [] } = options;
+  if (!clock) return [...QUIET, ...loopedClip(options)];
+  const video = ['-vf', clockFilter(size, Date.now()), ...h264Options(options)];
+  return [...QUIET, ...livePattern(options), '-map', '0', '-map', '1', ...video, ...audioOptions(audio), ...more];
+}
 
 /** A filter that draws the clock code, counting from `startMs`: one box per column, white where its bit is set. */
 function clockFilter(size, startMs) {
@@ -80,29 +53,29 @@ export function publishSrt(name, node, stream, { host = '127.0.0.1', ...options 
     ...(options.passphrase ? { passphrase: options.passphrase, pbkeylen: '32' } : {}),
   });
   return new Program(name, FFMPEG, [
-    ...source(options),
-    ...video(options),
-    ...aac,
+    ...pattern(options),
     '-f',
     'mpegts',
     `srt://${host}:${node.ports.srt}?${decodeURIComponent(query)}`,
   ]);
 }
 
-/**
- * An RTMP stream name has two parts: application and key. `more` holds further ffmpeg options, such as `-an`. Another
- * server at `alsoToPort` gets the same frames.
- */
-export function publishRtmp(name, node, stream, { host = '127.0.0.1', more = [], alsoToPort, ...options } = {}) {
+/** An RTMP stream name has two parts: application and key. Another server at `alsoToPort` gets the same frames. */
+export function publishRtmp(name, node, stream, { host = '127.0.0.1', alsoToPort, ...options } = {}) {
   const [url, other] = [node.ports.rtmp, alsoToPort].map((port) => `rtmp://${host}:${port}/${stream}`);
-  const both = ['-map', '0', '-map', '1', '-flags', '+global_header', '-f', 'tee', `[f=flv]${url}|[f=flv]${other}`];
-  return new Program(name, FFMPEG, [
-    ...source(options),
-    ...video(options),
-    ...aac,
-    ...more,
-    ...(alsoToPort ? both : ['-f', 'flv', url]),
-  ]);
+  // `tee` would pass on the codec tags of MP4 instead of FLV's.
+  const both = [
+    '-flags',
+    '+global_header',
+    '-tag:v',
+    '7',
+    '-tag:a',
+    '10',
+    '-f',
+    'tee',
+    `[f=flv]${url}|[f=flv]${other}`,
+  ];
+  return new Program(name, FFMPEG, [...pattern(options), ...(alsoToPort ? both : ['-f', 'flv', url])]);
 }
 
 /** Loops a file's video by RTMP, which leaves the CPU to the transcoder and the player. */
@@ -114,26 +87,28 @@ export function publishFile(name, node, stream, file) {
 
 export function publishWhip(name, node, stream, options = {}) {
   return new Program(name, STATIC_FFMPEG, [
-    ...source(options),
-    ...video(options),
-    ...opus,
+    ...pattern({ ...options, audio: 'opus' }),
     '-f',
     'whip',
     `${node.url}/whip/${stream}`,
   ]);
 }
 
-/** Publishes with the encoder options `codec`, by SRT if the stream's name begins with `srt/`, and else by RTMP. */
+/**
+ * Publishes with the encoder options `codec`, by SRT if the stream's name begins with `srt/`, and else by RTMP. The
+ * encoder runs live, since a file would change how its headers arrive.
+ */
 export function publishAs(name, node, stream, codec, options = {}) {
   const target = stream.startsWith('srt/')
     ? ['-f', 'mpegts', `srt://127.0.0.1:${node.ports.srt}?mode=caller&streamid=publish:${stream}`]
     : ['-f', 'flv', `rtmp://127.0.0.1:${node.ports.rtmp}/${stream}`];
   return new Program(name, STATIC_FFMPEG, [
-    ...source(options),
+    ...QUIET,
+    ...livePattern(options),
     '-pix_fmt',
     'yuv420p',
     ...codec.split(' '),
-    ...aac,
+    ...audioOptions('aac'),
     ...target,
   ]);
 }

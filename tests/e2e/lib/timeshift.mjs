@@ -1,4 +1,5 @@
 // A recorded stream in two languages, and what tests expect of the player with the id `player`.
+import { loopedClip } from './clips.mjs';
 import { toneOfPlayer, untilElement } from './customer.mjs';
 import { Program } from './processes.mjs';
 import { sign } from './tokens.mjs';
@@ -7,12 +8,11 @@ import { until } from './wait.mjs';
 const TONES = { en: 440, de: 880 };
 
 export function publishLanguages(node, stream) {
-  const inputs = ['testsrc2=s=320x180:r=15', ...Object.values(TONES).map((hertz) => `sine=f=${hertz}:r=48000`)];
+  const tones = Object.values(TONES).map((hertz) => `frequency=${hertz}`);
+  const clip = loopedClip({ size: '320x180', rate: 15, tones, more: ['-b:v', '300k'] });
   const target = `srt://127.0.0.1:${node.ports.srt}?streamid=publish:${stream}:${sign({ publish: [stream] })}`;
-  const args = `-nostdin -v warning ${inputs.map((one) => `-re -f lavfi -i ${one}`).join(' ')} -map 0 -map 1 -map 2
-    -c:v libx264 -preset ultrafast -tune zerolatency -g 30 -c:a aac -aac_coder fast
-    -metadata:s:a:0 language=eng -metadata:s:a:1 language=deu -f mpegts ${target}`;
-  return new Program(`${node.name}-${stream}`, 'ffmpeg', args.split(/\s+/));
+  const output = `-metadata:s:a:0 language=eng -metadata:s:a:1 language=deu -f mpegts ${target}`.split(' ');
+  return new Program(`${node.name}-${stream}`, 'ffmpeg', ['-nostdin', '-v', 'warning', ...clip, ...output]);
 }
 
 /** Waits until so much is recorded, and returns the recording. */

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { after, before, test } from 'node:test';
 import { launch, open, waitUntilLive } from '../lib/browser.mjs';
+import { loopedClip } from '../lib/clips.mjs';
 import { Operator, REMOTE, change } from '../lib/console.mjs';
 import { leave } from '../lib/fixture.mjs';
 import { geoSettings } from '../lib/geo.mjs';
@@ -47,10 +48,9 @@ after(async () => {
 });
 
 function publish(name, output, program = 'ffmpeg') {
-  const input = `-nostdin -loglevel warning -re -f lavfi -i testsrc2=size=160x90:rate=${FRAME_RATE}`;
-  const video = `-c:v libx264 -preset ultrafast -tune zerolatency -profile:v baseline -pix_fmt yuv420p -g ${FRAME_RATE}`;
-  const audio = program === STATIC_FFMPEG ? '-re -f lavfi -i sine=r=48000 -c:a libopus -ac 2' : '-an';
-  const encoder = new Program(`console-${name}`, program, [...`${input} ${audio} ${video}`.split(' '), ...output]);
+  const audio = program === STATIC_FFMPEG ? { audio: 'opus' } : { more: ['-an'] };
+  const clip = loopedClip({ size: '160x90', rate: FRAME_RATE, gop: FRAME_RATE, ...audio });
+  const encoder = new Program(`console-${name}`, program, ['-nostdin', '-loglevel', 'warning', ...clip, ...output]);
   encoders.push(encoder);
   return encoder;
 }

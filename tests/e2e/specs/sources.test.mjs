@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { after, before, test } from 'node:test';
+import { loopedClip } from '../lib/clips.mjs';
 import { publishRtmp } from '../lib/encoders.mjs';
 import { ROOT, ports, startCluster, startNode } from '../lib/node.mjs';
 import { Program } from '../lib/processes.mjs';
@@ -54,12 +55,8 @@ test('streams are pulled and pushed by every protocol, and failures name their c
   };
   const pushes = [`${srt}publish:srt/{stream}`, `${rtmp}/rtmp/{stream}`, `${far.url}/whip/whip/{stream}`, pulls.away];
   const show = publishRtmp('sources-show', far, 'live/show', SMALL);
-  const server = new Program(
-    'sources-rtmp',
-    'ffmpeg',
-    `-nostdin -loglevel error -re -f lavfi -i testsrc2=s=320x180:r=30 -f lavfi -i sine
-    -c:v libx264 -preset ultrafast -g 30 -c:a aac -f flv -listen 1 ${served}`.split(/\s+/),
-  );
+  const listening = ['-f', 'flv', '-listen', '1', served];
+  const server = new Program('sources-rtmp', 'ffmpeg', ['-nostdin', '-v', 'error', ...loopedClip(SMALL), ...listening]);
   const node = await startNode('sources', {
     env: {
       PATH: '',
