@@ -10,8 +10,9 @@ import { STRICT } from '../lib/options.mjs';
 import { report, until } from '../lib/wait.mjs';
 
 const STREAM = 'show/goes-on';
-/** Longest allowed freeze. */
-const FREEZE_MAX_MS = STRICT ? 250 : 5000;
+/** The documented freeze. On a busy machine it comes on top of the control's: a video that needs no node. */
+const FREEZE_MAX_MS = 250;
+const HTTP_FREEZE_MAX_MS = 1000;
 
 let browser;
 const running = [];
@@ -25,11 +26,19 @@ afterEach(async () => {
 });
 after(() => browser?.close());
 
-/** Runs in the page: records the longest interval between two frames. */
-function watch() {
-  window.seen = { whep: 0, hls: 0 };
-  for (const which of ['whep', 'hls']) {
-    const { video } = window.playerOf(which);
+/** Runs in the page: records the longest interval between two frames of each player, and of a canvas beside them. */
+async function watch() {
+  const canvas = document.createElement('canvas');
+  const context = canvas.getContext('2d');
+  setInterval(() => context.fillRect(0, 0, 1, 1), 1000 / 30);
+  const control = Object.assign(document.createElement('video'), { muted: true, srcObject: canvas.captureStream() });
+  control.style.cssText = 'position: fixed; top: 0; width: 32px';
+  document.body.append(control);
+  await control.play();
+
+  window.seen = { whep: 0, hls: 0, control: 0 };
+  const videos = { whep: window.playerOf('whep').video, hls: window.playerOf('hls').video, control };
+  for (const [which, video] of Object.entries(videos)) {
     let last = performance.now();
     const each = () => {
       window.seen[which] = Math.max(window.seen[which], performance.now() - last);
@@ -75,8 +84,10 @@ async function drain(name, owner, { paused = false } = {}) {
 async function assertNoInterruption({ page, first }, name) {
   const seen = await page.evaluate(() => window.seen);
   report(name, seen);
-  assert.ok(seen.whep <= FREEZE_MAX_MS, `the video froze for ${Math.round(seen.whep)} ms`);
-  if (STRICT) assert.ok(seen.hls < 1000, `by HTTP it froze for ${Math.round(seen.hls)} ms`);
+  assert.ok(seen.control > 0, 'the control plays');
+  const excusedMs = STRICT ? 0 : seen.control;
+  assert.ok(seen.whep <= FREEZE_MAX_MS + excusedMs, `the video froze for ${Math.round(seen.whep)} ms`);
+  assert.ok(seen.hls < HTTP_FREEZE_MAX_MS + excusedMs, `by HTTP it froze for ${Math.round(seen.hls)} ms`);
   const { reconnects, phase, message } = await read(page, 'whep');
   assert.equal(reconnects, 0, `the player reconnected (${phase}: ${message}):\n${first.program.log()}`);
   assert.deepEqual(page.failures, []);

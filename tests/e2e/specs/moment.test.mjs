@@ -1,5 +1,5 @@
 // Five players on three nodes in two regions show the same frame at the same time, over links with latency and loss.
-// `tests/run long goals` watches for a minute and enforces the goal.
+// The control is the same players without a target. `tests/run long goals` watches for a minute and enforces the goal.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -13,6 +13,8 @@ import { servePlayers } from '../lib/players.mjs';
 import { percentile, report } from '../lib/wait.mjs';
 
 const SPREAD_MAX_MS = 100;
+/** The players' median spread, as a share of what it is without a target. */
+const CONTROL_SHARE_MAX = 0.75;
 const SETTLE_MS = STRICT ? 30_000 : 6000;
 const WATCH_MS = STRICT ? 60_000 : 4000;
 const LOSS = 0.005;
@@ -66,6 +68,30 @@ function spreads(logs, from, to) {
   });
 }
 
+/** Lets the players settle, and watches how far apart they are. */
+async function measure(pages) {
+  await sleep(SETTLE_MS);
+  const from = Date.now();
+  await sleep(WATCH_MS);
+  const logs = await Promise.all(pages.map((page) => page.evaluate(() => window.seen.clock.log)));
+  logs[1] = logs[1].map(([at, latency]) => [at - CLOCK_ERROR_MS, latency - CLOCK_ERROR_MS]);
+  const apart = spreads(logs, from, from + WATCH_MS);
+  const stats = (await Promise.all(pages.map((page) => read(page, 'whep')))).map((one) => one.stats);
+  return {
+    p50: percentile(apart, 0.5),
+    p95: percentile(apart, 0.95),
+    targets: stats.map(({ targetMs }) => targetMs),
+    latencies: stats.map(({ latencyMs }) => Math.round(latencyMs)),
+    stalls: stats.map(({ stalls }) => stalls),
+  };
+}
+
+/** The player starts again, at the lowest latency that its link allows. */
+async function dropTarget(page) {
+  await page.evaluate(() => window.playerOf().element.setAttribute('target-latency', '0ms'));
+  await waitForFrames(page, 'whep');
+}
+
 for (const [protocol, targetMs] of Object.entries(TARGETS_MS)) {
   test(`five players show the same frame by ${protocol}`, async (t) => {
     const stream = `moment/${protocol}`;
@@ -92,22 +118,10 @@ for (const [protocol, targetMs] of Object.entries(TARGETS_MS)) {
       await waitForFrames(page, 'whep');
       pages.push(page);
     }
-    await sleep(SETTLE_MS);
-    const from = Date.now();
-    await sleep(WATCH_MS);
-    const logs = await Promise.all(pages.map((page) => page.evaluate(() => window.seen.clock.log)));
-    logs[1] = logs[1].map(([at, latency]) => [at - CLOCK_ERROR_MS, latency - CLOCK_ERROR_MS]);
-    const apart = spreads(logs, from, from + WATCH_MS);
-    const stats = (await Promise.all(pages.map((page) => read(page, 'whep')))).map((one) => one.stats);
-    const figures = {
-      p50: percentile(apart, 0.5),
-      p95: percentile(apart, 0.95),
-      latencies: stats.map(({ latencyMs }) => Math.round(latencyMs)),
-      stalls: stats.map(({ stalls }) => stalls),
-    };
+    const figures = await measure(pages);
     report(`moment-${protocol}`, figures);
     assert.deepEqual(
-      stats.map((one) => one.targetMs),
+      figures.targets,
       VIEWERS.map(() => targetMs),
     );
     // A busy machine adds latency, but never takes any away.
@@ -116,5 +130,13 @@ for (const [protocol, targetMs] of Object.entries(TARGETS_MS)) {
       'the players wait for the target',
     );
     if (STRICT) assert.ok(figures.p95 <= SPREAD_MAX_MS, `${figures.p95} ms apart`);
+
+    for (const page of pages) await dropTarget(page);
+    const control = await measure(pages);
+    report(`moment-${protocol}-control`, control);
+    assert.ok(
+      figures.p50 <= control.p50 * CONTROL_SHARE_MAX,
+      `${figures.p50} ms apart, ${control.p50} without a target`,
+    );
   });
 }
