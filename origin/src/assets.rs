@@ -1,5 +1,10 @@
 //! Serves the built-in pages, which `build.rs` embeds from `origin/web`.
 
+#[cfg(any(test, feature = "web-from-disk"))]
+mod disk;
+#[cfg(any(test, feature = "web-from-disk"))]
+mod files;
+
 use bytes::Bytes;
 use http::header::{
     ACCEPT_ENCODING, ACCESS_CONTROL_ALLOW_ORIGIN, CACHE_CONTROL, CONTENT_ENCODING,
@@ -25,6 +30,7 @@ pub struct Asset {
     pub gzip: Option<&'static [u8]>,
 }
 
+/// Empty with the feature `web-from-disk`.
 static ASSETS: &[Asset] = include!(concat!(env!("OUT_DIR"), "/assets.rs"));
 
 /// Pages load only from this node.
@@ -74,12 +80,20 @@ pub fn find(path: &str) -> Option<&'static Asset> {
             _ => return None,
         },
     };
+    named(name)
+}
+
+fn named(name: &str) -> Option<&'static Asset> {
+    #[cfg(feature = "web-from-disk")]
+    if let Some(asset) = disk::load(name) {
+        return Some(asset);
+    }
     ASSETS.iter().find(|asset| asset.path == name)
 }
 
 /// The response for the page `clerk`, `sale` or `board`.
 pub(crate) fn sale_page(page: &str, request: &HeaderMap) -> Option<Response<Bytes>> {
-    let asset = ASSETS.iter().find(|asset| asset.path.strip_suffix(".html") == Some(page))?;
+    let asset = named(&format!("{page}.html"))?;
     Some(respond(asset, request))
 }
 
