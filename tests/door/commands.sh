@@ -20,6 +20,9 @@ describe() {
 has() { [[ -v options[$1] ]]; }
 option() { echo "${options[$1]}"; }
 
+# is_among WORD OTHER…
+is_among() { [[ " ${*:2} " == *" $1 "* ]]; }
+
 usage_error() {
   echo "tests/run: $*" >&2
   exit 2
@@ -103,6 +106,6 @@ export_options() {
 expect_names() {
   local name
   for name in "${NAMES[@]}"; do
-    [[ " $* " == *" $name "* ]] || usage_error "there is no '$name'; choose from: $*"
+    is_among "$name" "$@" || usage_error "there is no '$name'; choose from: $*"
   done
 }

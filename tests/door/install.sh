@@ -61,11 +61,16 @@ need_static_ffmpeg() {
     { echo "the static ffmpeg has no WHIP muxer"; return 1; }
 }
 
+# With its RTSP server, which stands in for a camera.
+need_gstreamer() {
+  need_apt gst-launch-1.0=gstreamer1.0-tools python3-gi \
+    gstreamer1.0-{plugins-base,plugins-good,plugins-bad,plugins-ugly,libav,nice} \
+    gir1.2-gst-plugins-b{ase,ad}-1.0 gir1.2-gst-rtsp-server-1.0
+}
+
 # Programs of other projects that publish and play in `tests/matrix`.
 need_players() {
-  need_apt openssl=openssl mpv=mpv vlc=vlc-bin vlc-plugin-base gst-launch-1.0=gstreamer1.0-tools python3-gi \
-    gstreamer1.0-{plugins-base,plugins-good,plugins-bad,plugins-ugly,libav,nice} \
-    gir1.2-gst-plugins-b{ase,ad}-1.0 gir1.2-gst-rtsp-server-1.0 || return 1
+  need_gstreamer && need_apt mpv=mpv vlc=vlc-bin vlc-plugin-base || return 1
   [[ -d $TOOLS/aiortc ]] && return 0
   # Later versions of cryptography bring OpenSSL 4, with which aiortc does not connect.
   echo "pip install aiortc"
@@ -129,10 +134,31 @@ setup_unit() {
     strace=strace openssl=openssl faketime=faketime pebble=pebble && need_encoders
 }
 
+# What any spec or long run may need.
 setup_e2e() {
-  need_apt chromium-headless-shell nft=nftables ip=iproute2 openssl=openssl && need_encoders && need_players &&
-    need_otlp && need_python_peers && need_chart_renderer && need_npm tests/e2e && need_npm tests/lint &&
-    need_apt curl=curl jq=jq && need_npm docs/site && install_react_example
+  local specs
+  mapfile -t specs < <(list_specs)
+  setup_specs "${specs[@]}"
+}
+
+# setup_specs NAME…
+setup_specs() {
+  local name
+  need_apt chromium-headless-shell nft=nftables ip=iproute2 openssl=openssl tini=tini && need_encoders &&
+    need_npm tests/e2e && need_npm tests/lint || return
+  for name in "$@"; do
+    case $name in
+      deploy) need_chart_renderer ;;
+      manual) need_npm docs/site ;;
+      matrix) need_players ;;
+      monetize) need_python_peers && need_gstreamer ;;
+      operations) need_otlp ;;
+      package) install_react_example ;;
+      record | vendors) need_python_peers ;;
+      settings | sources) need_gstreamer ;;
+      tutorial) need_apt curl=curl jq=jq ;;
+    esac || return
+  done
 }
 
 # A fresh copy of the example with the packed library, made here since the tests have no network.

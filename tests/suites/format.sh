@@ -1,7 +1,8 @@
 # shellcheck shell=bash
 # The files that tools write: formatted sources, and the library's bundles and types. `lint` checks them.
 
-BUNDLES=(origin/web/dist/{headwater,sports,vendors,publisher}.js origin/web/sdk/declarations/headwater.d.ts)
+SCRIPT_BUNDLES=(origin/web/dist/{headwater,sports,vendors,publisher}.js)
+BUNDLES=("${SCRIPT_BUNDLES[@]}" origin/web/sdk/declarations/headwater.d.ts)
 
 describe format '' '30 s' "Formats Rust and JavaScript, and rebuilds the library's bundles and types."
 run_format() {
@@ -37,9 +38,18 @@ write_bundles() {
 }
 
 check_bundles() {
+  make_bundles && compare_bundles "${BUNDLES[@]}"
+}
+
+# Nodes serve the bundles, so a browser would test an older library without this. It skips the types, which are slow.
+check_scripts_are_bundled() {
+  node tests/lint/bundle.mjs "$OUT/bundles" && compare_bundles "${SCRIPT_BUNDLES[@]}"
+}
+
+# compare_bundles FILE…
+compare_bundles() {
   local bundle
-  make_bundles || return
-  for bundle in "${BUNDLES[@]}"; do
+  for bundle in "$@"; do
     cmp -s "$OUT/bundles/${bundle##*/}" "$bundle" && continue
     echo "$bundle does not match origin/web/sdk: run tests/run format"
     return 1

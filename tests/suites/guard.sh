@@ -11,7 +11,8 @@ describe guard --record '30 s' \
 run_guard() {
   local action=compare_instructions
   has record && action=record_instructions
-  step "set up guard" need_apt valgrind=valgrind && build && step guard "$action"
+  step "set up guard" need_apt valgrind=valgrind && step build build_program headwater-tests instructions &&
+    step guard "$action"
 }
 
 # instructions_of_run PATH TIMES: prints the instruction count of a whole run; fails if there is none.

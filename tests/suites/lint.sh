@@ -7,7 +7,7 @@ describe lint '' '5 min' 'fmt, scripts, cargo deny and clippy.'
 run_lint() {
   run_fmt
   lint_without_building
-  step clippy clippy
+  step clippy clippy command --workspace "${WEB_FROM_DISK[@]}"
 }
 
 describe fmt '' '10 s' 'Checks the format of the Rust code.'
@@ -20,9 +20,9 @@ run_scripts() {
   step "set up lint" setup_scripts && step scripts check_scripts
 }
 
-# clippy [WRAPPER…]
+# clippy WRAPPER SELECTION…
 clippy() {
-  "$@" "${HUGE_PAGES[@]}" cargo clippy --locked --quiet --workspace --all-targets -- -D warnings
+  "$1" "${HUGE_PAGES[@]}" cargo clippy --locked --quiet "${@:2}" --all-targets -- -D warnings
 }
 
 lint_without_building() {

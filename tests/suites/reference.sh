@@ -3,5 +3,5 @@
 
 describe reference '' '1 min' "Writes docs/reference from the node's default configuration and its OpenAPI description."
 run_reference() {
-  build_node && step reference node tests/e2e/reference/write.mjs
+  build_node build_for_specs && step reference node tests/e2e/reference/write.mjs
 }

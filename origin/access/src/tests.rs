@@ -1,4 +1,4 @@
-//! Tests of [`Access`] as a whole. Those with running nodes are in `tests/tests/access`.
+//! Tests of [`Access`] as a whole. Those with running nodes are in `tests/tests/nodes/access`.
 
 mod fairness;
 mod recordings;

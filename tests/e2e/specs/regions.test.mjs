@@ -1,6 +1,6 @@
 // Nine nodes in three regions, started with the commands of `docs/regions.md`. Chromium plays by WHEP and by HTTP
 // from a relay below another relay. This is heavy for a small machine, so only `tests/run long regions-play` runs it.
-// Node failures in such a network are tested in `tests/tests/regions`.
+// Node failures in such a network are tested in `tests/tests/nodes/regions`.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import fs from 'node:fs';

@@ -16,6 +16,7 @@ const LAYERS: &[&[&str]] = &[
     CAPABILITIES,
     &["origin", "loadtest"],
     &["tests", "tests/simulation"],
+    &["tests/features"],
 ];
 
 const CAPABILITIES: &[&str] = &[

@@ -2,7 +2,9 @@
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
 mod crates;
+mod features;
 mod released_api;
+mod released_media_api;
 mod sources;
 mod versions;
 
