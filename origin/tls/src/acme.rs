@@ -10,7 +10,7 @@ use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use bytes::Bytes;
-use instant_acme::{Account, AccountCredentials, NewAccount};
+use instant_acme::{Account, AccountCredentials, HttpClient, NewAccount};
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
@@ -105,7 +105,10 @@ impl Turn {
 pub struct Acme {
     options: AcmeOptions,
     store: Arc<dyn Store>,
-    client: HttpsClient,
+    /// Makes a client for the ACME server.
+    client: Box<dyn Fn() -> Box<dyn HttpClient> + Send + Sync>,
+    /// Gives the time in Unix seconds.
+    clock: Box<dyn Fn() -> i64 + Send + Sync>,
     certificates: Arc<Certificates>,
     /// The stored key and chain that were last looked at.
     installed: Option<Bytes>,
@@ -127,8 +130,15 @@ impl Acme {
         let pending =
             move || Turn::read(shared.get(&entry).as_ref()).unwrap_or_default().challenges;
         certificates.challenges.get_or_init(|| Box::new(pending));
-        let mut acme =
-            Self { options, store, client, certificates, installed: None, next_report: 0 };
+        let mut acme = Self {
+            options,
+            store,
+            client: Box::new(move || Box::new(client.clone())),
+            clock: Box::new(unix_now),
+            certificates,
+            installed: None,
+            next_report: 0,
+        };
         acme.install();
         acme
     }
@@ -146,7 +156,7 @@ impl Acme {
         loop {
             if let Some(node) = self.store.writer()
                 && self.is_due()
-                && unix_now() >= next_attempt
+                && self.now() >= next_attempt
                 && self.may_order()
                 // Without a quorum there is no turn to take.
                 && self.take_turn(node, ORDER_TIMEOUT, Vec::new()).await.is_ok()
@@ -177,7 +187,7 @@ impl Acme {
                         wait
                     }
                 };
-                next_attempt = unix_now().saturating_add_unsigned(wait.as_secs());
+                next_attempt = self.now().saturating_add_unsigned(wait.as_secs());
                 // The other origins wait as long.
                 if let Err(error) = self.take_turn(node, wait, Vec::new()).await {
                     tracing::debug!(%error, "cannot end the ACME turn; it times out");
@@ -186,6 +196,10 @@ impl Acme {
             sleep(POLL_INTERVAL).await;
             self.install();
         }
+    }
+
+    fn now(&self) -> i64 {
+        (self.clock)()
     }
 
     fn install(&mut self) {
@@ -202,8 +216,8 @@ impl Acme {
     /// Whether all that an order would replace can be read. If not, it says so in the log.
     fn may_order(&mut self) -> bool {
         let Err(error) = self.check_stored() else { return true };
-        if unix_now() >= self.next_report {
-            self.next_report = unix_now() + REPORT_INTERVAL;
+        if self.now() >= self.next_report {
+            self.next_report = self.now() + REPORT_INTERVAL;
             metrics::counter!("headwater_tls_acme_orders_total", "result" => "failed").increment(1);
             tracing::error!(
                 error = format!("{error:#}"),
@@ -241,7 +255,7 @@ impl Acme {
         let current = self.certificates.current.load();
         current
             .as_ref()
-            .is_none_or(|it| unix_now() >= it.not_after - (it.not_after - it.not_before) / 3)
+            .is_none_or(|it| self.now() >= it.not_after - (it.not_after - it.not_before) / 3)
     }
 
     /// Claims or prolongs the right to order, and publishes `challenges`.
@@ -255,8 +269,8 @@ impl Acme {
         let stored = self.store.get(&entry);
         let turn = Turn::read(stored.as_ref())?;
         let is_taken =
-            turn.node != node && turn.until > unix_now() && self.store.is_alive(turn.node);
-        let until = unix_now().saturating_add_unsigned(duration.as_secs());
+            turn.node != node && turn.until > self.now() && self.store.is_alive(turn.node);
+        let until = self.now().saturating_add_unsigned(duration.as_secs());
         let own = serde_json::to_vec(&Turn { node, until, challenges })?;
         ensure!(
             !is_taken && self.store.replace(&entry, stored, own.into()).await?,
@@ -283,6 +297,9 @@ impl Acme {
             };
             match ordered.await {
                 Ok(pem) => {
+                    // Once stored, an unusable one would displace the old one and stop all orders.
+                    Certificate::from_pem(pem.as_bytes(), pem.as_bytes())
+                        .context("the server has issued an unusable certificate")?;
                     let old = self.stored_certificate()?;
                     return self.store.replace(&entry, old, pem.into()).await.map(drop);
                 }
@@ -295,7 +312,7 @@ impl Acme {
 
     /// The cluster's account, created at its first order.
     async fn account(&self) -> anyhow::Result<Account> {
-        let builder = || Account::builder_with_http(Box::new(self.client.clone()));
+        let builder = || Account::builder_with_http((self.client)());
         let entry = self.options.entry("account");
         let stored = self.store.get(&entry);
         if let Some(credentials) = self.read_account(stored.as_ref())? {
@@ -319,68 +336,4 @@ impl Acme {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::collections::HashMap;
-    use std::sync::Mutex;
-
-    use super::*;
-
-    const SEAL: &[u8] = b"sealed ";
-
-    #[derive(Default)]
-    struct Values(Mutex<HashMap<String, Bytes>>);
-
-    #[async_trait]
-    impl Store for Values {
-        fn get(&self, name: &str) -> Option<Bytes> {
-            self.0.lock().unwrap().get(name).cloned()
-        }
-
-        async fn replace(&self, name: &str, _: Option<Bytes>, new: Bytes) -> anyhow::Result<bool> {
-            self.0.lock().unwrap().insert(name.into(), new);
-            Ok(true)
-        }
-
-        fn seal(&self, plain: &[u8]) -> Option<Bytes> {
-            Some([SEAL, plain].concat().into())
-        }
-
-        fn unseal(&self, sealed: &[u8]) -> Option<Vec<u8>> {
-            sealed.strip_prefix(SEAL).map(<[u8]>::to_vec)
-        }
-
-        fn writer(&self) -> Option<u64> {
-            Some(1)
-        }
-
-        fn is_alive(&self, _: u64) -> bool {
-            true
-        }
-    }
-
-    /// The store after the first attempt to order. The directory has no host, so nothing is sent.
-    async fn after_an_attempt(what: &str, value: &'static str) -> HashMap<String, Bytes> {
-        let options = AcmeOptions::new(&["live.example".into()], "/directory".into());
-        let store = Arc::new(Values::default());
-        store.replace(&options.entry(what), None, value.into()).await.unwrap();
-        let acme =
-            Acme::new(options, store.clone(), HttpsClient::default(), Certificates::new("test"));
-        // It is polled once before the timeout is looked at.
-        assert!(timeout(Duration::ZERO, Box::pin(acme.run())).await.is_err());
-        store.0.lock().unwrap().clone()
-    }
-
-    #[tokio::test]
-    async fn unreadable_state_stops_orders_and_stays_as_it_is() {
-        assert_eq!(after_an_attempt("other", "").await.len(), 2, "without damage, a turn is taken");
-        for (what, value) in [
-            ("turn", "{\"node\":"),
-            ("certificate", "-----BEGIN CERTIFICATE-----"),
-            ("account", "sealed {}"),
-            ("account", "not sealed"),
-        ] {
-            let values: Vec<_> = after_an_attempt(what, value).await.into_values().collect();
-            assert_eq!(values, [value], "{what}");
-        }
-    }
-}
+mod tests;

@@ -7,6 +7,8 @@ mod client;
 mod files;
 mod metric_help;
 mod order;
+#[cfg(test)]
+mod tests;
 mod trust;
 
 pub use acme::{Acme, AcmeOptions, Store};
