@@ -26,6 +26,8 @@ pub mod section;
 mod stored;
 mod streams;
 mod tables;
+#[cfg(test)]
+mod tests;
 mod tree;
 mod units;
 mod value;

@@ -207,16 +207,21 @@ impl Reader {
         let confusable =
             |line: usize| confusables::describe_first(text.lines().nth(line.saturating_sub(1))?);
         let (table, errors) = DeTable::parse_recoverable(text);
+        let error_offsets: Vec<_> =
+            errors.iter().filter_map(|error| Some(error.span()?.start)).collect();
         for error in errors {
             let line = error.span().map_or(1, |span| line_of(text, span.start));
             let message = confusable(line).unwrap_or_else(|| error.message().to_owned());
             self.error(Origin::Line(line), &key_at(text, line), message);
         }
-        let broken: Vec<_> =
+        let mut broken: Vec<_> =
             self.notes.findings.errors.iter().map(|error| error.origin.clone()).collect();
+        let syntax_errors = broken.len();
+        let broken_keys = keys_of_broken_values(table.get_ref(), &error_offsets);
+        broken.extend(broken_keys.into_iter().map(|offset| Origin::Line(line_of(text, offset))));
         self.section("", table.get_ref(), text);
         // On a line with a syntax error, drop the follow-on errors.
-        let mut later = self.notes.findings.errors.split_off(broken.len());
+        let mut later = self.notes.findings.errors.split_off(syntax_errors);
         later.retain(|error| !broken.contains(&error.origin));
         for error in &mut later {
             let Origin::Line(line) = error.origin else { continue };
@@ -453,6 +458,23 @@ fn edit_distance_is_small(a: &str, b: &str) -> bool {
     row.last().is_some_and(|distance| *distance <= most)
 }
 
+/// The offsets of the keys whose values contain a syntax error. Such a value must not be quoted: an
+/// unclosed list or text takes in the lines after it, with their secrets.
+fn keys_of_broken_values(table: &DeTable<'_>, error_offsets: &[usize]) -> Vec<usize> {
+    let mut keys = Vec::new();
+    for (key, value) in table {
+        let span = value.span();
+        if error_offsets.iter().any(|offset| (span.start..=span.end).contains(offset)) {
+            keys.push(key.span().start);
+        }
+        let items = value.get_ref().as_array().into_iter().flatten();
+        for inner in items.chain([value]).filter_map(|inner| inner.get_ref().as_table()) {
+            keys.extend(keys_of_broken_values(inner, error_offsets));
+        }
+    }
+    keys
+}
+
 /// The line of the byte at `offset`, counted from 1.
 fn line_of(text: &str, offset: usize) -> usize {
     let before = text.as_bytes().get(..offset).unwrap_or(text.as_bytes());
@@ -463,7 +485,7 @@ fn line_of(text: &str, offset: usize) -> usize {
 fn key_at(text: &str, line: usize) -> String {
     let header = |line: &str| {
         let inner = line.trim().strip_prefix('[')?.trim_start_matches('[');
-        Some(inner.split([']', '#']).next().unwrap_or_default().trim().to_owned())
+        Some(inner.split([']', '#', '=']).next().unwrap_or_default().trim().to_owned())
     };
     let Some(broken) = text.lines().nth(line.saturating_sub(1)) else { return String::new() };
     if let Some(section) = header(broken) {
