@@ -104,3 +104,6 @@ impl Recoder for AacRecoder {
         Ok(packets)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -16,6 +16,8 @@ mod overload;
 mod raw_frame;
 mod scaler;
 mod supervisor;
+#[cfg(test)]
+mod tests;
 mod thread;
 mod thumbnail;
 mod timing;

@@ -369,4 +369,6 @@ fn lag(source: &Track, rendition: &Track) -> Option<Duration> {
 }
 
 #[cfg(test)]
+mod planning_tests;
+#[cfg(test)]
 mod tests;
