@@ -13,6 +13,8 @@ mod quality;
 mod reports;
 mod steering;
 mod telemetry;
+#[cfg(test)]
+mod tests;
 mod webhooks;
 
 use std::sync::Arc;

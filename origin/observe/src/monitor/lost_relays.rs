@@ -36,3 +36,6 @@ impl LostRelays {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -4,6 +4,8 @@ mod load;
 mod lost_relays;
 mod publisher;
 mod sample;
+#[cfg(test)]
+mod tests;
 
 use crate::Probes;
 use headwater_context::Context;

@@ -5,6 +5,8 @@ mod cmcd;
 mod exposition;
 mod figures;
 mod player;
+#[cfg(test)]
+mod tests;
 
 use headwater_context::Context;
 use headwater_context::meeting::CurrentSfu;

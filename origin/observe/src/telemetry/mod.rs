@@ -2,6 +2,8 @@
 
 mod convert;
 mod otlp;
+#[cfg(test)]
+mod tests;
 mod trace;
 
 use crate::{Probes, config};

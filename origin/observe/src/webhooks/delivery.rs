@@ -135,24 +135,10 @@ impl Sender {
     }
 
     async fn deliver(&self, event: Bytes) {
-        let mut why = String::new();
-        for pause in PAUSES {
-            tokio::time::sleep(Duration::from_secs(pause)).await;
-            match tokio::time::timeout(REQUEST_TIMEOUT, self.post(event.clone())).await {
-                Ok(Ok(status)) if status.is_success() => return count("delivered"),
-                Ok(Ok(status)) => {
-                    why = format!("it answered {status}");
-                    let is_temporary = [StatusCode::REQUEST_TIMEOUT, StatusCode::TOO_MANY_REQUESTS]
-                        .contains(&status);
-                    if !is_temporary && !status.is_server_error() {
-                        break;
-                    }
-                }
-                Ok(Err(error)) => why = format!("{error:#}"),
-                Err(_) => why = format!("no answer within {REQUEST_TIMEOUT:?}"),
-            }
+        match post_with_retries(|| self.post(event.clone())).await {
+            Ok(()) => count("delivered"),
+            Err(why) => self.give_up("failed", &why),
         }
-        self.give_up("failed", &why);
     }
 
     async fn post(&self, event: Bytes) -> anyhow::Result<StatusCode> {
@@ -175,6 +161,32 @@ impl Sender {
     }
 }
 
+/// Posts until the receiver takes the event or refuses it, or the attempts are used up. The error is
+/// the last attempt's cause.
+async fn post_with_retries<F>(post: impl Fn() -> F) -> Result<(), String>
+where
+    F: Future<Output = anyhow::Result<StatusCode>>,
+{
+    let mut why = String::new();
+    for pause in PAUSES {
+        tokio::time::sleep(Duration::from_secs(pause)).await;
+        match tokio::time::timeout(REQUEST_TIMEOUT, post()).await {
+            Ok(Ok(status)) if status.is_success() => return Ok(()),
+            Ok(Ok(status)) => {
+                why = format!("it answered {status}");
+                let is_temporary =
+                    [StatusCode::REQUEST_TIMEOUT, StatusCode::TOO_MANY_REQUESTS].contains(&status);
+                if !is_temporary && !status.is_server_error() {
+                    break;
+                }
+            }
+            Ok(Err(error)) => why = format!("{error:#}"),
+            Err(_) => why = format!("no answer within {REQUEST_TIMEOUT:?}"),
+        }
+    }
+    Err(why)
+}
+
 fn count(result: &'static str) {
     metrics::counter!("headwater_webhook_events_total", "result" => result).increment(1);
 }
@@ -188,3 +200,6 @@ fn signature(secret: &str, time: i64, body: &[u8]) -> String {
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
+
+#[cfg(test)]
+mod tests;
