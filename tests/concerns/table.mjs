@@ -9,7 +9,7 @@ const ROOMS = 'match rooms sale-api cluster::rooms::';
 export const CONCERNS = {
   'cluster/': 'drain settings-outages tutorial access::cluster:: cluster::',
   'media/': 'matrix recorded remotes subsamples low_latency:: protocols::',
-  'relay/': 'hops regions renditions rewind-cluster cluster::relay:: cluster::tree:: cluster::cache::',
+  'relay/': 'hops renditions rewind-cluster cluster::relay:: cluster::tree:: cluster::cache::',
   'sfu/': 'drain firewall latency layers loss matrix moment publisher slow-publisher static-screen soak::',
   'loadtest/': 'https-load cluster::load::',
 

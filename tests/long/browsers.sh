@@ -72,7 +72,7 @@ run_long_first_frame() {
 }
 
 describe 'long regions-play' '' '3 min' 'Chromium plays from a relay below a relay, over links with delay.'
-run_long_regions_play() { prepare_e2e && step regions-play run_specs regions; }
+run_long_regions_play() { prepare_e2e && step regions-play run_specs ../long/regions; }
 
 describe 'long sync' --release '5 min' 'Measures how far audio and video are apart, over every path.'
 run_long_sync() { prepare_e2e && node_script sync tests/renditions/sync.mjs; }

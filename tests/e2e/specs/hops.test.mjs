@@ -1,5 +1,5 @@
 // Glass-to-glass latency over two hops on loopback: origin, relay, and a second relay from which the browser plays.
-// `tests/run long goals` enforces the goals. Links with real delay are in `regions.test.mjs`.
+// `tests/run long goals` enforces the goals. Links with real delay are in `long/regions.test.mjs`.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { after, before, test } from 'node:test';

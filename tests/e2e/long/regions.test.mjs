@@ -9,7 +9,6 @@ import path from 'node:path';
 import { after, test } from 'node:test';
 import { launch, open, read, sampleLatency } from '../lib/browser.mjs';
 import { BINARY, ROOT } from '../lib/node.mjs';
-import { LONG } from '../lib/options.mjs';
 import { Program } from '../lib/processes.mjs';
 import { playAll, publishPattern } from '../lib/fixture.mjs';
 import { OUT, percentile, report, until } from '../lib/wait.mjs';
@@ -66,8 +65,7 @@ async function nodes() {
   assert.ok(shell.alive, shell.log());
 }
 
-const skip = !LONG && 'run by tests/run long regions-play';
-test('Chromium plays from a relay below a relay, by WHEP and by HTTP', { skip, timeout: 300_000 }, async () => {
+test('Chromium plays from a relay below a relay, by WHEP and by HTTP', { timeout: 300_000 }, async () => {
   await network();
   await nodes();
   const browser = await launch();
