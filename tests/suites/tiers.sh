@@ -7,7 +7,7 @@ GATE_TESTS='(all() - binary(nodes) - (package(headwater-simulation) & test(/_(is
   | (binary(nodes) & test(/^(cluster::released|protocols::(rtmp|webrtc|takeover|srt::(programs|read)))::/))'
 
 # The gate's journeys. Every other spec is in the second tier.
-GATE_SPECS=(api console dash demo failover library reconnect record reference sale sources whip)
+GATE_SPECS=(api console dash demo failover reconnect record reference sale sale-api sources whip)
 
 list_second_tier_specs() {
   local name
