@@ -5,6 +5,7 @@
 #![doc(hidden)]
 
 mod config;
+pub mod fuzz;
 mod metric_help;
 mod redundancy;
 mod remote_url;

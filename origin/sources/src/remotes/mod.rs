@@ -7,6 +7,7 @@ mod dial;
 mod dormancy;
 mod feed;
 mod frames;
+pub(crate) mod fuzz;
 mod pull;
 mod rtmp;
 mod rtsp;

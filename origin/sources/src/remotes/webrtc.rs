@@ -140,7 +140,7 @@ async fn connect(
 
 /// Turns a server's answer into one to a publisher, from which the sink reads the tracks to expect.
 /// Servers also accept m-lines for which they have no track.
-fn as_to_publisher(answer: &str) -> String {
+pub(super) fn as_to_publisher(answer: &str) -> String {
     let names_track = |text: &str| text.contains("a=ssrc:") || text.contains("a=msid:");
     let turn = |section: &str| {
         let is_usable = !section.starts_with("audio") || section.to_lowercase().contains("opus/");

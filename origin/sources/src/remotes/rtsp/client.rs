@@ -53,8 +53,12 @@ impl Client {
         fingerprint: Option<Fingerprint>,
     ) -> anyhow::Result<Self> {
         let (socket, peer) = dial::connect(url, PORTS, fingerprint).await?;
+        Ok(Self::new(socket, peer, logins))
+    }
+
+    pub(super) fn new(socket: Box<dyn Socket>, peer: SocketAddr, logins: Vec<Login>) -> Self {
         let (input, early) = Default::default();
-        Ok(Self {
+        Self {
             socket: Some(socket),
             peer,
             input,
@@ -65,7 +69,7 @@ impl Client {
             answering: None,
             choice: 0,
             session: None,
-        })
+        }
     }
 
     fn request_text(&mut self, method: &str, url: &str, headers: &str) -> String {

@@ -4,6 +4,7 @@ mod aac;
 mod audio;
 mod client;
 mod clocks;
+pub(super) mod fuzz;
 mod klv;
 mod message;
 mod rtp;

@@ -74,7 +74,9 @@ fn logins(url: &RemoteUrl) -> Vec<Login> {
 }
 
 /// The connection that has answered DESCRIBE, its URL, the response, and the methods that it lists.
-async fn describe(remote: &Remote) -> anyhow::Result<(Client, Url, Text, String)> {
+type Described = (Client, Url, Text, String);
+
+async fn describe(remote: &Remote) -> anyhow::Result<Described> {
     let (mut url, mut logins) = (remote.url.url().clone(), logins(&remote.url));
     for _ in 0..=REDIRECTS_MAX {
         url.set_fragment(None);
@@ -124,7 +126,13 @@ fn base_url(url: &Url, response: &Text, description: &Description) -> String {
 }
 
 pub(super) async fn open(remote: &Remote, transport: Transport) -> anyhow::Result<Session> {
-    let (client, url, response, methods) = describe(remote).await?;
+    let described = describe(remote).await?;
+    start(described, transport).await
+}
+
+/// Sets up the tracks that can be used, and plays them.
+pub(super) async fn start(described: Described, transport: Transport) -> anyhow::Result<Session> {
+    let (client, url, response, methods) = described;
     let description = Description::parse(&response.body);
     ensure!(
         !description.tracks.is_empty(),

@@ -10,13 +10,10 @@ use tokio::net::{TcpListener, UdpSocket};
 use tokio::sync::mpsc;
 use tokio_rustls::TlsAcceptor;
 
+pub(super) use crate::fuzz::samples::h264::{PPS, SPS};
 use crate::remotes::dial::Socket;
 use crate::remotes::rtsp::field;
 
-/// Of x264, for 64 x 64 pixels at 25 fps.
-pub(super) const SPS: &[u8] =
-    b"\x67\x42\xc0\x0a\xd9\x04\x26\xc0\x44\0\0\x03\0\x04\0\0\x03\0\xc8\x3c\x48\x99\x20";
-pub(super) const PPS: &[u8] = b"\x68\xcb\x83\xcb\x20";
 pub(super) const GOP: u32 = 10;
 pub(super) const FRAME_TICKS: u32 = 3_600;
 const FRAME_INTERVAL: Duration = Duration::from_millis(40);

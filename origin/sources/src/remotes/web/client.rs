@@ -55,6 +55,7 @@ fn is_within(host: &str, domain: &str) -> bool {
     host.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
 }
 
+#[derive(Default)]
 pub(super) struct Client {
     http: HttpsClient,
     /// With the URL whose host alone gets it.
@@ -158,7 +159,11 @@ impl Client {
             .with_context(|| format!("{what} is shorter than its byte range"))
     }
 
-    fn request(&self, url: &Url, range: Option<&Range<u64>>) -> http::Result<Request<Bytes>> {
+    pub(super) fn request(
+        &self,
+        url: &Url,
+        range: Option<&Range<u64>>,
+    ) -> http::Result<Request<Bytes>> {
         let mut request = Request::get(url.as_str()).header(ACCEPT, "*/*");
         let is_own = |own: &Url| {
             own.host() == url.host() && (own.scheme() == "http" || url.scheme() == "https")
@@ -180,7 +185,7 @@ impl Client {
         request.body(Bytes::new())
     }
 
-    fn keep_cookies(&self, url: &Url, headers: &HeaderMap) {
+    pub(super) fn keep_cookies(&self, url: &Url, headers: &HeaderMap) {
         let (mut cookies, host) = (self.cookies.lock(), url.host_str().unwrap_or_default());
         for line in headers.get_all(SET_COOKIE).iter().filter_map(|line| line.to_str().ok()) {
             let mut fields = line.split(';').filter_map(|field| field.trim().split_once('='));

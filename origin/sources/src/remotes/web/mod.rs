@@ -2,6 +2,7 @@
 
 mod client;
 mod follower;
+pub(super) mod fuzz;
 mod hls;
 mod playlist;
 mod progressive;
