@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { neverAnswer, refuseConnection } from './fakes/network.mjs';
 import { Presenter } from './fakes/presenter.mjs';
+import { streamBusy } from './fakes/problems.mjs';
 import { STREAM, newWorld } from './fakes/world.mjs';
 
 const OFFERS = /^POST .*\/whip\/show($|\?)/;
@@ -37,6 +38,17 @@ for (const failure of ['kill', 'suspend']) {
     assert.ok(world.cluster.publisherOf(STREAM).hasSent);
   });
 }
+
+test('a publisher that has lost its origin goes on trying while the next one says that the stream is busy', async (t) => {
+  const world = newWorld(t, { nodes: 3 });
+  const { publisher } = await onAir(world);
+  const release = world.network.intercept(OFFERS, () => streamBusy(STREAM).toResponse());
+  world.nodes[0].kill();
+  await world.clock.pass(LONG_MS);
+  assert.equal(publisher.state, 'reconnecting');
+  release();
+  await world.clock.until('it is live again', () => publisher.state === 'live');
+});
 
 test('a kicked publisher stays away', async (t) => {
   const world = newWorld(t, { nodes: 3 });
