@@ -8,6 +8,9 @@ const SPECS = 'tests/e2e/specs';
 const SPEC_ENDING = '.test.mjs';
 const NODE_TEST = /^tests\/tests\/nodes\/(?!main\.rs)(?<module>[^/.]+)/;
 
+/** A crate's own tests, which the gate runs. */
+const CRATE_TEST = /^(?!tests\/).*(\/tests\/|tests\.rs$)/;
+
 export const isModule = (name) => name.includes('::');
 
 export function listSpecs() {
@@ -34,7 +37,7 @@ export function listedFor(file) {
 
 /** `files` are relative to the repository's root. A module is left out if its parent is among the results. */
 export function concerning(files) {
-  const names = new Set(files.flatMap(listedFor));
+  const names = new Set(files.filter((file) => !CRATE_TEST.test(file)).flatMap(listedFor));
   for (const file of files) {
     const module = NODE_TEST.exec(file)?.groups.module;
     if (module) names.add(`${module}::`);

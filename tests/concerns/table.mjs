@@ -4,7 +4,7 @@
 
 const PLAYER = 'behind drain library loss pages renewal rewind rewind-cluster slow-publisher starts tokens';
 const PUBLISHER = 'layers pages publisher static-screen studio';
-const ROOMS = 'match rooms sale-api cluster::rooms::';
+const ROOM_PAGES = 'match rooms screens';
 
 export const CONCERNS = {
   'cluster/': 'drain settings-outages tutorial access::cluster:: cluster::',
@@ -24,7 +24,7 @@ export const CONCERNS = {
   'origin/mesh/': 'drain hops publisher cluster::',
   'origin/observe/': 'operations pages settings-outages',
   'origin/record/': 'record recorded resume rewind rewind-cluster settings-outages access::recordings::',
-  'origin/room/': ROOMS,
+  'origin/room/': 'match rooms cluster::rooms::',
   'origin/rtmp/': 'access matrix remotes access::entries:: protocols::',
   'origin/settings/': 'settings settings-outages tutorial',
   'origin/sources/': 'asleep backup data remotes settings',
@@ -38,14 +38,23 @@ export const CONCERNS = {
   'origin/src/demo/': 'match rooms screens',
 
   'origin/web/': 'pages screens tokens',
-  'origin/web/js/auction': 'rooms screens',
-  'origin/web/js/bidder': 'screens',
+  'origin/web/auction.html': ROOM_PAGES,
+  'origin/web/match.html': 'match screens',
+  'origin/web/publish.html': PUBLISHER,
+  'origin/web/recordings.html': 'recorded rewind',
+  'origin/web/stage.html': 'screens studio',
+  'origin/web/watch.html': ROOM_PAGES,
+  'origin/web/css/match': 'match screens',
+  'origin/web/css/room': ROOM_PAGES,
+  'origin/web/js/auction': ROOM_PAGES,
+  'origin/web/js/chat': ROOM_PAGES,
   'origin/web/js/console/': 'pages screens tokens tutorial',
   'origin/web/js/match': 'match screens',
   'origin/web/js/publish': PUBLISHER,
   'origin/web/js/recordings': 'recorded rewind',
-  'origin/web/js/room': 'rooms screens',
-  'origin/web/js/watch': 'rooms screens',
+  'origin/web/js/room': ROOM_PAGES,
+  'origin/web/js/stage': 'screens studio',
+  'origin/web/js/watch': ROOM_PAGES,
   'origin/web/dist/': 'package',
   'origin/web/sdk/': `${PLAYER} latency moment operations package screens`,
   'origin/web/sdk/ad-elements': 'monetize',
@@ -53,12 +62,16 @@ export const CONCERNS = {
   'origin/web/sdk/archive': 'recorded rewind rewind-cluster',
   'origin/web/sdk/captions': 'sports',
   'origin/web/sdk/capture': PUBLISHER,
+  'origin/web/sdk/cues': 'match rooms',
   'origin/web/sdk/data': 'match sports',
   'origin/web/sdk/declarations/': 'package',
   'origin/web/sdk/interstitials': 'monetize',
+  'origin/web/sdk/keys': 'rewind screens',
   'origin/web/sdk/licences': 'protect vendors',
   'origin/web/sdk/overlay': 'match sports',
   'origin/web/sdk/publish': PUBLISHER,
+  'origin/web/sdk/react': 'package',
+  'origin/web/sdk/README.md': 'package',
   'origin/web/sdk/reconnection': PUBLISHER,
   'origin/web/sdk/recorded': 'recorded rewind rewind-cluster',
   'origin/web/sdk/replay': 'match sports',
@@ -69,6 +82,8 @@ export const CONCERNS = {
   'origin/web/sdk/uplink': PUBLISHER,
   'origin/web/sdk/vendors': 'vendors',
 
+  'CONTRIBUTING.md': 'manual',
+  'README.md': 'manual',
   'deploy/': 'deploy',
   'docs/': 'manual',
   'docs/access.md': 'manual access::entries::',

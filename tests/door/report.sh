@@ -15,9 +15,16 @@ print_failures() {
   while IFS= read -r name; do
     log=$(log_of "$name")
     say "FAILED: $name, log in ${log#"$ROOT"/}"
-    # The closing lists of node's test runner and of nextest.
-    sed --quiet --regexp-extended '/failing tests:|^ *Summary \[/,$s/^/  | /p' "$log" | head -n 60
+    print_cause "$log" | sed 's/^/  | /'
   done < <(awk -F'\t' '$5 > 0 { print $1 }' "$RUN/record")
+}
+
+# print_cause LOG: the closing list of node's test runner or of nextest. Other logs end with their cause, and so does
+# that of a file which node could not load.
+print_cause() {
+  local list
+  list=$(sed --quiet --regexp-extended '/failing tests:|^ *Summary \[/,$p' "$1")
+  if [[ -z $list || $list == *"'test failed'"* ]]; then tail -n 40 "$1"; else head -n 60 <<<"$list"; fi
 }
 
 # Steps overlap, so their wall times add up to more than the run's.

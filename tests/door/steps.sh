@@ -112,6 +112,8 @@ begin_run() {
   RUN=$(mktemp -d) || exit 1
   : >"$RUN/record"
   trap end_run EXIT
+  # Test runners catch Ctrl-C and exit as after a failure, upon which bash would go on to the next step.
+  trap 'say interrupted; exit 130' INT
 }
 
 end_run() {

@@ -2,7 +2,7 @@
 # Fuzzing on the stable toolchain. The corpus goes to tests/fuzz/corpus and crashes go to tests/fuzz/artifacts.
 # Neither is tracked: turn a crash into a test beside its parser.
 
-describe 'long fuzz' '[TARGET…] --seconds=600' '70 min' \
+describe 'long fuzz' '[TARGET…] --seconds=600' '2 h' \
   'Runs each target of tests/fuzz/targets for --seconds, one per core at a time.'
 run_long_fuzz() {
   local targets

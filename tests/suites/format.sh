@@ -10,6 +10,11 @@ run_format() {
   step "set up format" need_npm tests/lint && step prettier run_prettier --write && step bundle write_bundles
 }
 
+describe bundle '' '2 s' "Rebuilds only the library's bundles, which is enough for a browser and for e2e."
+run_bundle() {
+  step "set up format" need_npm tests/lint && step bundle write_script_bundles
+}
+
 # run_prettier --check|--write
 run_prettier() {
   "$NPM_BIN/prettier" "$1" --config tests/lint/prettier.json --log-level warn '**/*.{js,mjs,mts,tsx,d.ts}' \
@@ -28,11 +33,18 @@ make_bundles() {
       --project tests/lint/tsconfig.json --out-file "$made/headwater.d.ts" "$made/sdk/public.d.ts"
 }
 
-# Leaves a current bundle alone: a newer file would make cargo build the node again.
 write_bundles() {
+  make_bundles && copy_bundles "${BUNDLES[@]}"
+}
+
+write_script_bundles() {
+  node tests/lint/bundle.mjs "$OUT/bundles" && copy_bundles "${SCRIPT_BUNDLES[@]}"
+}
+
+# copy_bundles FILE…: leaves a current bundle alone, since a newer file would make cargo build the node again.
+copy_bundles() {
   local bundle
-  make_bundles || return
-  for bundle in "${BUNDLES[@]}"; do
+  for bundle in "$@"; do
     cmp -s "$OUT/bundles/${bundle##*/}" "$bundle" || cp "$OUT/bundles/${bundle##*/}" "$bundle" || return
   done
 }

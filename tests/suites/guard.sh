@@ -6,7 +6,7 @@ GUARD_BASELINE=tests/guard/baseline.tsv
 GUARD_PATHS=(packet part playlist)
 GUARD_TOLERANCE_PERCENT=10
 
-describe guard --record '30 s' \
+describe guard --record '15 s' \
   "Fails if a hot path takes over $GUARD_TOLERANCE_PERCENT % more instructions than its baseline, or less than half."
 run_guard() {
   local action=compare_instructions

@@ -3,7 +3,7 @@
 
 NPM_BIN=tests/lint/node_modules/.bin
 
-describe lint '' '5 min' 'fmt, scripts, cargo deny and clippy.'
+describe lint '' '1 min' 'fmt, scripts, runner, cargo deny and clippy.'
 run_lint() {
   run_fmt
   lint_without_building
@@ -12,12 +12,24 @@ run_lint() {
 
 describe fmt '' '10 s' 'Checks the format of the Rust code.'
 run_fmt() {
-  step fmt cargo fmt --all --check
+  step fmt check_rust_format --all
+}
+
+# check_rust_format SELECTION…
+check_rust_format() {
+  cargo fmt --check "$@" && return
+  echo "to format the Rust code, run cargo fmt --all"
+  return 1
 }
 
 describe scripts '' '30 s' "Prettier, ESLint, tsc, ShellCheck, and whether the library's bundles are current."
 run_scripts() {
   step "set up lint" setup_scripts && step scripts check_scripts
+}
+
+describe runner '' '5 s' 'Tests tests/run itself, and that tests/concerns/table.mjs names every spec and crate.'
+run_runner() {
+  step runner test_scripts tests/door/tests concerns steps
 }
 
 # clippy WRAPPER SELECTION…
@@ -28,6 +40,7 @@ clippy() {
 lint_without_building() {
   step "set up lint" setup_lint || return
   step scripts check_scripts
+  run_runner
   step dependencies cargo deny --locked check --hide-inclusion-graph licenses bans sources
 }
 

@@ -14,7 +14,7 @@ run_quick() {
   [[ ${NAMES[0]} == origin ]] && package=headwater
   local selection=("${SHARED_FEATURES[@]}" --package "$package")
 
-  step fmt cargo fmt --check --package "$package"
+  step fmt check_rust_format --package "$package"
   step "set up unit" setup_crate "$package" && step build build_crate "$package" || return
   start_step clippy clippy at_lowest_priority "${selection[@]}"
   step unit unit "${filters[@]}"

@@ -25,7 +25,6 @@ run_gate() {
   run_fmt
   lint_without_building
   run_library
-  step runner test_scripts tests/door/tests concerns steps
   step "set up gate" setup_gate
   local setup_status=$?
   finish_step build && ((setup_status == 0)) && sync || return
@@ -42,7 +41,7 @@ setup_gate() {
   need_apt valgrind=valgrind faketime=faketime openssl=openssl && setup_specs "${GATE_SPECS[@]}"
 }
 
-describe all '' '60 min' 'The gate, and then the second tier: faults, measurements, the matrix and the other pages.'
+describe all '' '50 min' 'The gate, and then the second tier: faults, measurements, the matrix and the other pages.'
 run_all() {
   local specs
   mapfile -t specs < <(list_second_tier_specs)

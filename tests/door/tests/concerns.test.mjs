@@ -24,6 +24,11 @@ test('a spec concerns itself and what it imports', () => {
   assert.ok(!specs.includes('deploy'));
 });
 
+test("a crate's own tests concern nothing else", () => {
+  const files = ['origin/hls/src/service/tests.rs', 'origin/room/src/api/tests/mod.rs', 'sfu/tests/sessions/main.rs'];
+  assert.deepEqual(concerning(files), { specs: [], modules: [] });
+});
+
 test('a module stands for those below it', () => {
   assert.deepEqual(concerning(['origin/room/src/lib.rs']).modules, ['cluster::rooms::']);
   assert.deepEqual(concerning(['origin/room/src/lib.rs', 'tests/tests/nodes/cluster/tree.rs']).modules, ['cluster::']);

@@ -39,6 +39,17 @@ test('the totals add up the summaries of nextest and of node', (t) => {
   assert.deepEqual([status, totals], [0, '42 passed, 0 failed']);
 });
 
+test('the end of a run repeats why a step failed', (t) => {
+  const { stdout } = run(t, `step bad sh -c 'echo the cause; exit 1'; step good true`);
+  assert.match(stdout, /FAILED: bad, log in out\/bad\.log.*\n {2}\| the cause\n/);
+});
+
+test('Ctrl-C ends the run, also if the step catches it', (t) => {
+  const { status, stdout } = run(t, 'step catches sh -c "kill -INT $$; exit 1"; step next true');
+  assert.equal(status, 130);
+  assert.doesNotMatch(stdout, /next|FAILED/);
+});
+
 test('a run without a step fails', (t) => {
   assert.equal(run(t, ':').status, 1);
 });
