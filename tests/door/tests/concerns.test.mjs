@@ -40,7 +40,8 @@ test('each row has files, and names tests that exist', () => {
   const exists = (name) => {
     if (!isModule(name)) return listSpecs().includes(name);
     const module = path.join(ROOT, 'tests/tests/nodes', ...name.split('::'));
-    return fs.existsSync(module) || fs.existsSync(`${module}.rs`);
+    // Some modules have only helpers.
+    return fs.existsSync(module) || /#\[(tokio::)?test/.test(fs.readFileSync(`${module}.rs`, 'utf8'));
   };
   assert.deepEqual(
     NAMED.filter((name) => !exists(name)),
