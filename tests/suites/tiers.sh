@@ -4,7 +4,7 @@
 # The gate has every crate's own tests. Of those with whole nodes (tests/tests/nodes) it has the released data, and one
 # journey by each protocol; of the simulation, all but the planted bugs.
 GATE_TESTS='(all() - binary(nodes) - (package(headwater-simulation) & test(/_(is|are)_caught$/)))
-  | (binary(nodes) & test(/^(cluster::released|protocols::(rtmp|webrtc|takeover|srt::(programs|read)))::/))'
+  | (binary(nodes) & test(/^(cluster::released|protocols::(rtmp|webrtc|takeover|srt::read))::/))'
 
 # The gate's journeys. Every other spec is in the second tier.
 GATE_SPECS=(api console dash demo failover reconnect record reference sale sale-api sources whip)
@@ -41,7 +41,7 @@ setup_gate() {
   need_apt valgrind=valgrind faketime=faketime openssl=openssl && setup_specs "${GATE_SPECS[@]}"
 }
 
-describe all '' '50 min' 'The gate, and then the second tier: faults, measurements, the matrix and the other pages.'
+describe all '' '45 min' 'The gate, and then the second tier: faults, measurements, the matrix and the other pages.'
 run_all() {
   local specs
   mapfile -t specs < <(list_second_tier_specs)

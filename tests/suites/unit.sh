@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # The Rust tests.
 
-describe unit '[FILTER…] --verbose --strict --keep' '15 min' \
+describe unit '[FILTER…] --verbose --strict --keep' '12 min' \
   'The Rust tests of both tiers. FILTER is part of a name, or a filterset: "package(headwater-ads)".'
 run_unit() {
   step "set up unit" setup_unit && build && step unit unit "${NAMES[@]}"
