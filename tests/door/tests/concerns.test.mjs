@@ -25,13 +25,19 @@ test('a spec concerns itself and what it imports', () => {
 });
 
 test("a crate's own tests concern nothing else", () => {
-  const files = ['origin/hls/src/service/tests.rs', 'origin/room/src/api/tests/mod.rs', 'sfu/tests/sessions/main.rs'];
+  const files = [
+    'origin/protocols/hls/src/service/tests.rs',
+    'origin/capabilities/room/src/api/tests/mod.rs',
+    'sfu/tests/sessions/main.rs',
+  ];
   assert.deepEqual(concerning(files), { specs: [], modules: [] });
 });
 
 test('a module stands for those below it', () => {
-  assert.deepEqual(concerning(['origin/room/src/lib.rs']).modules, ['cluster::rooms::']);
-  assert.deepEqual(concerning(['origin/room/src/lib.rs', 'tests/tests/nodes/cluster/tree.rs']).modules, ['cluster::']);
+  assert.deepEqual(concerning(['origin/capabilities/room/src/lib.rs']).modules, ['cluster::rooms::']);
+  assert.deepEqual(concerning(['origin/capabilities/room/src/lib.rs', 'tests/tests/nodes/cluster/tree.rs']).modules, [
+    'cluster::',
+  ]);
 });
 
 test('each row has files, and names tests that exist', () => {

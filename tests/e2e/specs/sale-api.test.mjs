@@ -1,5 +1,5 @@
 // A sale on an origin and two relays, with its secrets, proof, webhook and clips. The tests build on each other.
-// Its rules are tested in origin/room/src/api/tests.
+// Its rules are tested in origin/capabilities/room/src/api/tests.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { createHash, createPublicKey, verify as verifySignature } from 'node:crypto';

@@ -1,4 +1,4 @@
-// The node's error responses (RFC 9457), as in `origin/http/src/errors.rs` and `origin/access/src/refusal.rs`.
+// The node's error responses (RFC 9457), as in `origin/node/http/src/errors.rs` and `origin/base/access/src/refusal.rs`.
 
 /** A fake's handler throws it, and its node sends it. */
 export class Problem extends Error {

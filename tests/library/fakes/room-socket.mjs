@@ -1,4 +1,4 @@
-// A WebSocket to a node's room, as in `origin/room/src/routes/listening.rs`. The room accepts every message.
+// A WebSocket to a node's room, as in `origin/capabilities/room/src/routes/listening.rs`. The room accepts every message.
 import { Problem } from './problems.mjs';
 
 const CLOSED_ABNORMALLY = 1006;

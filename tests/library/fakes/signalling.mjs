@@ -1,4 +1,4 @@
-// A node's WHIP and WHEP sessions, as in `origin/webrtc/src/signalling.rs`.
+// A node's WHIP and WHEP sessions, as in `origin/capabilities/webrtc/src/signalling.rs`.
 import { delay } from './clock.mjs';
 import * as problems from './problems.mjs';
 

@@ -3,16 +3,22 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::read_toml;
+use crate::{read_toml, root};
 
 /// The folders of the crates, from the bottom up. A crate depends only on those in earlier layers.
 const LAYERS: &[&[&str]] = &[
-    &["media", "origin/tls", "cluster/histogram"],
-    &["sfu", "relay", "cluster", "origin/access"],
-    &["origin/live"],
-    &["origin/srt", "origin/rtmp", "origin/whip", "origin/hls", "origin/transcode"],
-    &["origin/config", "origin/http"],
-    &["origin/context"],
+    &["media", "origin/base/tls", "cluster/histogram"],
+    &["sfu", "relay", "cluster", "origin/base/access"],
+    &["origin/base/live"],
+    &[
+        "origin/protocols/srt",
+        "origin/protocols/rtmp",
+        "origin/protocols/whip",
+        "origin/protocols/hls",
+        "origin/protocols/transcode",
+    ],
+    &["origin/node/config", "origin/node/http"],
+    &["origin/node/context"],
     CAPABILITIES,
     &["origin", "loadtest"],
     &["tests", "tests/simulation"],
@@ -20,36 +26,51 @@ const LAYERS: &[&[&str]] = &[
 ];
 
 const CAPABILITIES: &[&str] = &[
-    "origin/webrtc",
-    "origin/mesh",
-    "origin/room",
-    "origin/record",
-    "origin/sources",
-    "origin/drm",
-    "origin/ads",
-    "origin/sports",
-    "origin/observe",
-    "origin/settings",
+    "origin/capabilities/webrtc",
+    "origin/capabilities/mesh",
+    "origin/capabilities/room",
+    "origin/capabilities/record",
+    "origin/capabilities/sources",
+    "origin/capabilities/drm",
+    "origin/capabilities/ads",
+    "origin/capabilities/sports",
+    "origin/capabilities/observe",
+    "origin/capabilities/settings",
 ];
 
 /// Crates that may use less than the layers below them.
 const NARROW: &[(&str, &[&str])] = &[
-    ("origin/tls", &[]),
+    ("origin/base/tls", &[]),
     ("sfu", &["media"]),
     ("relay", &["media"]),
     ("cluster", &["media"]),
-    ("origin/access", &["media"]),
-    ("origin/live", &["access", "media"]),
-    ("origin/srt", &["access", "live", "media"]),
-    ("origin/rtmp", &["access", "live", "media"]),
-    ("origin/hls", &["access", "live", "media"]),
-    ("origin/transcode", &["live", "media"]),
-    ("origin/http", &["access", "hls", "live", "media"]),
+    ("origin/base/access", &["media"]),
+    ("origin/base/live", &["access", "media"]),
+    ("origin/protocols/srt", &["access", "live", "media"]),
+    ("origin/protocols/rtmp", &["access", "live", "media"]),
+    ("origin/protocols/hls", &["access", "live", "media"]),
+    ("origin/protocols/transcode", &["live", "media"]),
+    ("origin/node/http", &["access", "hls", "live", "media"]),
     ("loadtest", &["media", "relay", "rtmp"]),
 ];
 
 fn manifest(folder: &str) -> toml::Table {
     read_toml(Path::new(folder).join("Cargo.toml"))
+}
+
+/// A crate's name without `headwater-`, which is also the name of its folder.
+fn short_name(folder: &str) -> &str {
+    folder.rsplit_once('/').map_or(folder, |(_, name)| name)
+}
+
+/// The folders that an entry of the workspace's `members` stands for.
+fn expand(member: &str) -> Vec<String> {
+    let Some(floor) = member.strip_suffix("/*") else {
+        return vec![member.to_owned()];
+    };
+    let entries = std::fs::read_dir(root().join(floor)).expect("the folder exists");
+    let names = entries.map(|entry| entry.expect("the folder is readable").file_name());
+    names.map(|name| format!("{floor}/{}", name.display())).collect()
 }
 
 /// The workspace crates in a table of a crate's manifest, without `headwater-`.
@@ -70,7 +91,7 @@ fn a_crate_depends_only_on_lower_layers() {
                 listed(folder, "dependencies").difference(&below).cloned().collect();
             assert!(upward.is_empty(), "{folder} depends on {upward:?}");
         }
-        below.extend(layer.iter().map(|folder| folder.trim_start_matches("origin/").to_owned()));
+        below.extend(layer.iter().map(|folder| short_name(folder).to_owned()));
     }
 }
 
@@ -85,8 +106,9 @@ fn the_cores_know_no_more_than_they_must() {
 fn every_crate_is_drawn() {
     let workspace = manifest(".");
     let members = workspace["workspace"]["members"].as_array().unwrap();
-    let members: BTreeSet<_> = members.iter().filter_map(toml::Value::as_str).collect();
-    assert_eq!(members, LAYERS.concat().into_iter().collect());
+    let members = members.iter().filter_map(toml::Value::as_str);
+    let folders: BTreeSet<_> = members.flat_map(expand).collect();
+    assert_eq!(folders, LAYERS.concat().into_iter().map(str::to_owned).collect());
 }
 
 #[test]
