@@ -1,4 +1,5 @@
-// The player page. `docs/play.md` lists its query parameters; `log=1` keeps every latency sample, for tests.
+// The player page.
+// `docs/playback-protocols.md` lists its query parameters; `log=1` keeps every latency sample, for tests.
 import { playerAttributes, streamOfPage, tokenOfPage } from './address.js';
 import { keepScreenOn } from './awake.js';
 import { followClock } from './clock.js';

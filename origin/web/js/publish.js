@@ -1,5 +1,5 @@
 // The publisher page: `<headwater-publisher>`, with the encoder's settings, a test pattern and statistics.
-// `docs/publish.md` lists its query parameters; `clock=0` leaves the pattern's barcode out.
+// `docs/encoders.md` lists its query parameters; `clock=0` leaves the pattern's barcode out.
 import { HeadwaterPublisher } from '/sdk/publisher.js';
 import { VIDEO_CODECS, sendableCodecs } from '../sdk/encodings.js';
 import { streamOfPage, tokenOfPage } from './address.js';

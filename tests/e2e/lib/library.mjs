@@ -23,7 +23,7 @@ function record() {
   });
 }
 
-/** The two lines of HTML in `docs/player.md`, with the library from `node`. `before` runs first, in the page. */
+/** The two lines of HTML in `docs/embed-player.md`, with the library from `node`. `before` runs first, in the page. */
 export async function openSite({ browser, players, node }, name, attributes, { before = '' } = {}) {
   const listed = Object.entries(attributes)
     .map(([key, value]) => ` ${key}="${value}"`)

@@ -17,7 +17,7 @@ const STARTERS = {
     const player = new window.Hls(window.hlsConfig);
     window.hls = player;
     player.on('hlsError', (_, { details, fatal }) => fail(`${details}${fatal ? ', fatal' : ''}`));
-    // What `docs/play.md` adds for a publisher that returns with another resolution.
+    // What `docs/playback-protocols.md` adds for a publisher that returns with another resolution.
     if (tuned) player.on('hlsInitPtsFound', () => player.audioStreamController.tick());
     player.loadSource(url);
     player.attachMedia(video);
@@ -55,7 +55,7 @@ const STARTERS = {
     player.on('error', () => fail(player.error()?.message));
     player.src({ src: url, type: 'application/x-mpegURL' });
   },
-  // The setting that `docs/play.md` recommends.
+  // The setting that `docs/playback-protocols.md` recommends.
   'video.js (segments)': (video, url, fail) => {
     STARTERS['video.js'](video, url, fail, { html5: { vhs: { llhls: false } } });
   },
