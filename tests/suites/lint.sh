@@ -27,9 +27,9 @@ run_scripts() {
   step "set up lint" setup_scripts && step scripts check_scripts
 }
 
-describe runner '' '5 s' 'Tests tests/run itself, and that tests/concerns/table.mjs names every spec and crate.'
+describe runner '' '5 s' 'Tests tests/run itself, that tests/concerns/table.mjs is complete, and the paths into the manual.'
 run_runner() {
-  step runner test_scripts tests/door/tests concerns steps
+  step runner test_scripts tests/door/tests concerns manual-links steps
 }
 
 # clippy WRAPPER SELECTION…

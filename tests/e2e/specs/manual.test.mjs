@@ -9,11 +9,14 @@ import { Program } from '../lib/processes.mjs';
 import { OUT, until } from '../lib/wait.mjs';
 
 const SITE = 'http://localhost:4173';
-/** The address of each Markdown file but the front page. */
-const PAGES = fs
+/** Each Markdown file but the front page. */
+const FILES = fs
   .readdirSync(path.join(ROOT, 'docs'), { recursive: true })
-  .filter((file) => file.endsWith('.md') && file !== 'README.md' && !file.startsWith('site/'))
-  .map((file) => `${SITE}/${file.replace(/md$/, 'html')}`);
+  .filter((file) => file.endsWith('.md') && file !== 'README.md' && !file.startsWith('site/'));
+const addressOf = (file) => `${SITE}/${file.replace(/md$/, 'html')}`;
+const hasMoved = (file) => fs.readFileSync(path.join(ROOT, 'docs', file), 'utf8').startsWith('# This page has moved');
+const PAGES = FILES.map(addressOf);
+const CURRENT_PAGES = FILES.filter((file) => !hasMoved(file)).map(addressOf);
 
 let server, browser, page;
 before(async () => {
@@ -41,11 +44,11 @@ function linksIntoManual(file) {
   return { url: file, targets: [], links };
 }
 
-test('the front page lists every page once, and the navigation follows it', async () => {
+test('the front page lists every current page once, and the navigation follows it', async () => {
   const parts = await page.locator('.VPSidebar h2').allTextContents();
   assert.deepEqual(parts, ['Tutorials', 'How-to guides', 'Reference', 'Explanation']);
   const listed = await page.locator('.VPSidebar a').evaluateAll((links) => links.map((link) => link.href));
-  assert.deepEqual(listed.toSorted(), PAGES.toSorted());
+  assert.deepEqual(listed.toSorted(), CURRENT_PAGES.toSorted());
 });
 
 test('every link leads to a page and a heading that exist', async () => {
