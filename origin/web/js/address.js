@@ -41,7 +41,7 @@ export function isRelated(base, page = window.location.href) {
 function serversOf(query) {
   const given = (query.get('servers') ?? '')
     .split(',')
-    .map((one) => baseOf(one))
+    .map((address) => baseOf(address))
     .filter((base) => base !== null);
   const refused = given.filter((base) => !isRelated(base));
   if (refused.length === 0) return given;
@@ -50,17 +50,28 @@ function serversOf(query) {
 }
 
 /**
+ * The protocol that is left if the address turns exactly one off.
+ * @param {boolean} noWhep
+ * @param {boolean} noHls
+ */
+function onlyProtocol(noWhep, noHls) {
+  if (noWhep === noHls) return null;
+  return noWhep ? 'http' : 'webrtc';
+}
+
+/**
  * The attributes of a `<headwater-player>` for this page.
  * @param {string} stream
  * @param {URLSearchParams} query
  */
 export function playerAttributes(stream, query) {
-  const [noWhep, noHls] = ['whep', 'hls'].map((name) => query.get(name) === '0');
-  const only = noWhep ? 'http' : 'webrtc';
+  const noWhep = query.get('whep') === '0';
+  const noHls = query.get('hls') === '0';
+  const isAutoplayOff = query.get('autoplay') === '0' || (noWhep && noHls);
   return {
     src: `${window.location.origin}/${stream}`,
     token: tokenOfPage(),
-    protocol: query.get('protocol') ?? (noWhep === noHls ? null : only),
+    protocol: query.get('protocol') ?? onlyProtocol(noWhep, noHls),
     'target-latency': query.get('target-latency'),
     quality: query.get('quality'),
     language: query.get('language'),
@@ -69,7 +80,7 @@ export function playerAttributes(stream, query) {
     dvr: query.get('dvr'),
     controls: query.get('controls'),
     servers: serversOf(query).join() || null,
-    autoplay: query.get('autoplay') === '0' || (noWhep && noHls) ? null : '',
+    autoplay: isAutoplayOff ? null : '',
     muted: query.get('muted') === '1' ? '' : null,
   };
 }

@@ -6,7 +6,7 @@
 const formats = new Map();
 
 /**
- * Formats are kept, as making one takes far longer than using it.
+ * Cached, since making a format takes far longer than using it.
  * @param {number} digits
  * @param {string} [currency]
  */
@@ -50,7 +50,8 @@ export function parseAmount(text, { decimals }) {
   // With three decimals `1,200` has two readings, and the browser's language decides.
   const isGroup = after.length === 3 && !formatOf(1).format(0.5).includes(mark);
   const hasFraction = mark !== '' && after.length <= decimals && !isGroup && !before.includes(mark);
-  const [whole, fraction] = hasFraction ? [before, after] : [plain, ''];
+  const whole = hasFraction ? before : plain;
+  const fraction = hasFraction ? after : '';
   if (!WHOLE.test(whole)) return null;
   const amount = Number(whole.replace(/\D/g, '') + fraction.padEnd(decimals, '0'));
   return Number.isSafeInteger(amount) ? amount : null;

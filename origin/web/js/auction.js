@@ -1,11 +1,12 @@
 // The auction page: the current lot with its price, countdown and bids.
 import { showChat } from './chat.js';
 import { isAccepted, joinRoom, money, nameOf, on } from './room-page.js';
-import { element, find, setText, showNote, showPill } from './ui.js';
+import { element, find, setText, showNote, showPill, timerText } from './ui.js';
 
 /** @import { RoomMessage } from '../sdk/types.js' */
 
 const BIDS_SHOWN = 3;
+const EARLIER_BIDS_KEPT = 200;
 /** The last stretch of a lot, which the bar counts down. */
 const CLOSING_MS = 10_000;
 /** A click this soon after the amount has changed was meant for the old amount. */
@@ -14,7 +15,8 @@ const WORDING = { 'too-low': 'Another bid came first.', closed: 'Too late: the l
 
 const room = joinRoom('auction');
 showChat(room);
-const [button, note] = [find('#bid', HTMLButtonElement), find('#bid-note')];
+const button = find('#bid', HTMLButtonElement);
+const note = find('#bid-note');
 const chooser = find('#lots', HTMLSelectElement);
 /** @type {Map<string, RoomMessage>} */
 const lots = new Map();
@@ -39,15 +41,16 @@ function currentLot() {
   const called = onRostrum === null ? undefined : lots.get(onRostrum);
   const [closed] = all('closed').sort((a, b) => b.closes_at - a.closes_at);
   const [next] = all('waiting').sort((a, b) => a.opens_at - b.opens_at);
-  return open ?? called ?? (next && (!closed || room.time - closed.closes_at > CLOSING_MS) ? next : closed);
+  const isLastSoldStale = !closed || room.time - closed.closes_at > CLOSING_MS;
+  return open ?? called ?? (next && isLastSoldStale ? next : closed);
 }
 
 /** @param {RoomMessage} lot */
 function standing({ state, outcome, leader, lot }) {
   if (outcome === 'withdrawn') return 'Withdrawn';
   const isMine = leader !== null && leader === room.client.subject;
-  if (state === 'closed') return leader === null ? 'Not sold' : `Sold to ${isMine ? 'you' : nameOf(leader)}`;
-  if (leader === null) return 'No bids yet';
+  if (leader === null) return state === 'closed' ? 'Not sold' : 'No bids yet';
+  if (state === 'closed') return `Sold to ${isMine ? 'you' : nameOf(leader)}`;
   if (isMine) return 'You lead';
   const wasOutbid = bids.some((bid) => bid.lot === lot && bid.subject === room.client.subject);
   return wasOutbid ? `Outbid by ${nameOf(leader)}` : `${nameOf(leader)} leads`;
@@ -56,8 +59,10 @@ function standing({ state, outcome, leader, lot }) {
 /** @param {RoomMessage} current */
 function showChooser(current) {
   const open = [...lots.values()].filter(({ state }) => state === 'open');
+  const wanted = open.map(({ lot }) => lot);
+  const listed = [...chooser.options].map(({ value }) => value);
   // Replaced only when needed: the menu may be open.
-  if (open.map(({ lot }) => lot).join() !== [...chooser.options].map(({ value }) => value).join()) {
+  if (wanted.join() !== listed.join()) {
     chooser.replaceChildren(
       ...open.map(({ lot, title }) => element('option', { value: lot }, `Lot ${lot}${title ? `: ${title}` : ''}`)),
     );
@@ -108,6 +113,17 @@ function showLot() {
   showCountdown();
 }
 
+/**
+ * When a lot opens or closes next; null if no time is set.
+ * @param {RoomMessage} lot
+ * @returns {number | null}
+ */
+function nextChangeOf(lot) {
+  if (lot.state === 'open') return lot.closes_at ?? null;
+  if (lot.state === 'waiting') return lot.opens_at ?? null;
+  return null;
+}
+
 function showCountdown() {
   const lot = currentLot();
   if (!lot) return;
@@ -115,19 +131,20 @@ function showCountdown() {
     showLot();
     return;
   }
-  const end = { open: lot.closes_at, waiting: lot.opens_at }[/** @type {string} */ (lot.state)] ?? null;
+  const end = nextChangeOf(lot);
   const leftMs = end === null ? Infinity : Math.max(end - room.time, 0);
-  const seconds = Math.ceil(leftMs / 1000);
-  const [hours, minutes, rest] = [seconds / 3600, (seconds / 60) % 60, seconds % 60].map(Math.floor);
-  const left = [...(hours ? [hours, String(minutes).padStart(2, '0')] : [minutes]), String(rest).padStart(2, '0')].join(
-    ':',
-  );
+  const left = timerText(Math.ceil(leftMs / 1000));
   const isClosing = lot.state === 'open' && leftMs < CLOSING_MS;
-  if (lot.state === 'open' && lot.warning) showPill(find('#countdown'), 'Fair warning', 'bad');
-  else if (lot.state === 'open')
-    showPill(find('#countdown'), end === null ? 'Open' : `Closes in ${left}`, isClosing ? 'bad' : 'good');
-  else if (lot.state === 'waiting') showPill(find('#countdown'), end === null ? 'Not open yet' : `Opens in ${left}`);
-  else showPill(find('#countdown'), 'Closed');
+  const pill = find('#countdown');
+  if (lot.state === 'open' && lot.warning) {
+    showPill(pill, 'Fair warning', 'bad');
+  } else if (lot.state === 'open') {
+    showPill(pill, end === null ? 'Open' : `Closes in ${left}`, isClosing ? 'bad' : 'good');
+  } else if (lot.state === 'waiting') {
+    showPill(pill, end === null ? 'Not open yet' : `Opens in ${left}`);
+  } else {
+    showPill(pill, 'Closed');
+  }
   find('#closing').style.width = isClosing ? `${(100 * leftMs) / CLOSING_MS}%` : '0';
 }
 
@@ -136,7 +153,7 @@ on(room, 'lot', (lot) => {
   showLot();
 });
 on(room, 'bid', (bid) => {
-  bids = [...bids.slice(-200), bid];
+  bids = [...bids.slice(-EARLIER_BIDS_KEPT), bid];
 });
 on(room, 'retraction', (retraction) => {
   bids = bids.filter(({ seq }) => !retraction.bids.includes(seq));
@@ -160,7 +177,8 @@ setInterval(showCountdown, 100);
 
 button.addEventListener('click', async () => {
   if (button.ariaDisabled === 'true') return;
-  const { lot, amount } = performance.now() - offer.since < CLICK_GUARD_MS && offer.before.lot ? offer.before : offer;
+  const hasJustChanged = performance.now() - offer.since < CLICK_GUARD_MS;
+  const { lot, amount } = hasJustChanged && offer.before.lot ? offer.before : offer;
   isSending = true;
   showLot();
   await isAccepted(room.bid(lot, amount), note, WORDING);

@@ -12,7 +12,7 @@ import { element, find, setText, showNote, showStats } from './ui.js';
 /** @import { Bids } from './bidder-bids.js' */
 /** @import { SaleState } from './sale-state.js' */
 
-/** The download has all, also those of the room's earlier sales. */
+/** The download has all receipts, also those of the room's earlier sales. */
 const RECEIPTS_SHOWN = 50;
 
 /** @param {unknown} value */
@@ -53,7 +53,7 @@ function receiptRow(receipt, terms) {
  */
 export function showAccount(room, sale, bids, stream) {
   const receipts = () => bids.receipts?.all ?? [];
-  // Those from before the room was deleted would not verify with its log.
+  // Receipts from before the room was deleted would not verify against its log.
   const ofThisLog = () => receipts().filter(({ time }) => time >= (sale.terms?.began_at ?? 0));
   /** @param {(string | null)[]} positions */
   const lotsIn = (...positions) => sale.lots.filter((lot) => positions.includes(bids.positionIn(lot)));
@@ -96,7 +96,7 @@ export function showAccount(room, sale, bids, stream) {
     sale.repaint();
   });
   onClickOf(find('#receipts'), 'receipt', (hash) => {
-    const receipt = receipts().find((one) => one.hash === hash);
+    const receipt = receipts().find((candidate) => candidate.hash === hash);
     if (receipt) saveFile(`${stream}-receipt-${receipt.seq}.json`, jsonFile(receipt));
   });
 }

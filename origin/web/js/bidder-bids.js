@@ -6,7 +6,7 @@ import { sentence } from './room-requests.js';
 /** @import { Room } from '../sdk/headwater.js' */
 /** @import { Lot, Receipt, Standing } from '../sdk/types.js' */
 
-/** A standing that a new connection has not repeated by then has ended. */
+/** Time for a new connection to repeat the bidder's standings. Those that it does not repeat are dropped. */
 const STANDINGS_DUE_MS = 5000;
 
 /** @type {Partial<Record<string, string>>} */
@@ -27,7 +27,7 @@ export class Bids {
   #standings = new Map();
   /** Lots on which the clerk has taken back this bidder's last bid. */
   #retracted = new Set();
-  /** The number of the sale that those are of. */
+  /** The number of the sale to which `#retracted` and `isPaddleTaken` belong. */
   #sale = 0;
   #expiry = 0;
   #room;
@@ -139,12 +139,13 @@ export class Bids {
     return receipt;
   }
 
-  /** The old standings stay meanwhile, so that a change of node does not flicker. */
+  /** Drops old standings only after a delay, so that the page does not flicker when it changes nodes. */
   #expireStandings() {
     const old = [...this.#standings.values()];
     this.#expiry = setTimeout(() => {
-      for (const standing of old)
+      for (const standing of old) {
         if (this.#standings.get(standing.lot) === standing) this.#standings.delete(standing.lot);
+      }
       this.#onChange();
     }, STANDINGS_DUE_MS);
   }

@@ -26,9 +26,11 @@ export class BidButton {
       ({ timeStamp }) => ({ offer: this.#isSending ? null : this.#offer, isRead: this.#reading.isOver(timeStamp) }),
       ({ offer, isRead }) => {
         if (!offer || this.#isSending) return;
-        if (isRead) this.#bid(offer);
-        else
+        if (isRead) {
+          this.#bid(offer);
+        } else {
           showNote(this.#note, 'The amount has just changed, so you have not bid. Check it and press again.', 'warn');
+        }
       },
     );
   }
@@ -46,10 +48,16 @@ export class BidButton {
 
   #paint() {
     setText('#bid', this.#label);
-    const state = this.#offer ? (this.#reading.isOver() ? 'ready' : 'new') : 'off';
-    this.#button.dataset.state = this.#isSending && this.#offer ? 'sending' : state;
+    const state = this.#state();
+    this.#button.dataset.state = state;
     // Not `disabled`, which would take the keyboard's focus away.
-    this.#button.ariaDisabled = String(this.#button.dataset.state !== 'ready');
+    this.#button.ariaDisabled = String(state !== 'ready');
+  }
+
+  #state() {
+    if (!this.#offer) return 'off';
+    if (this.#isSending) return 'sending';
+    return this.#reading.isOver() ? 'ready' : 'new';
   }
 
   /** @param {Offer} offer */

@@ -31,7 +31,8 @@ function detailText(lot, terms) {
  * @param {Bids} bids
  */
 export function bidderRow(lot, room, terms, bids) {
-  const [position, max] = [bids.positionIn(lot), bids.maxOf(lot)];
+  const position = bids.positionIn(lot);
+  const max = bids.maxOf(lot);
   const marks = [];
   if (position === 'won') marks.push(mark('Won', 'good'));
   if (position === 'leading') marks.push(mark('Leading', 'good'));

@@ -31,7 +31,9 @@ function priceText(lot, terms) {
 export function startSheet(room, sale, bids, choose) {
   const dialog = find('#lot-dialog', HTMLDialogElement);
   const field = find('#max-amount', HTMLInputElement);
-  const [form, send, note] = [find('#max-form'), find('#max-send'), find('#max-note')];
+  const form = find('#max-form');
+  const send = find('#max-send');
+  const note = find('#max-note');
   let name = '';
   let isSending = false;
   /**
@@ -41,7 +43,8 @@ export function startSheet(room, sale, bids, choose) {
   let offered = null;
 
   const paint = () => {
-    const [lot, { terms }] = [sale.lot(name), sale];
+    const lot = sale.lot(name);
+    const { terms } = sale;
     if (!dialog.open || !lot || !terms) return;
     patch(find('#sheet-photo'), photoOf(lot, room));
     setText('#sheet-number', `Lot ${lot.lot}`);
@@ -55,7 +58,8 @@ export function startSheet(room, sale, bids, choose) {
     const rounded = typed ? roundDown(typed, terms) : 0;
     const isSet = rounded === bids.maxOf(lot);
     offered = rounded > 0 && !isSet ? rounded : null;
-    const label = `${isSet ? 'Your maximum is' : 'Leave a maximum of'} ${formatAmount(rounded, terms)}`;
+    const wording = isSet ? 'Your maximum is' : 'Leave a maximum of';
+    const label = `${wording} ${formatAmount(rounded, terms)}`;
     setText('#max-send', rounded > 0 ? label : 'Enter an amount');
     send.ariaDisabled = String(offered === null || isSending);
   };
@@ -69,7 +73,8 @@ export function startSheet(room, sale, bids, choose) {
 
   /** @param {(amount: number, terms: Sale) => number} move */
   const step = (move) => {
-    const [lot, { terms }] = [sale.lot(name), sale];
+    const lot = sale.lot(name);
+    const { terms } = sale;
     if (!lot || !terms) return;
     const moved = move(parseAmount(field.value, terms) ?? 0, terms);
     field.value = fieldAmount(Math.max(moved, lowest(lot, terms)), terms);
@@ -106,7 +111,8 @@ export function startSheet(room, sale, bids, choose) {
   sale.whenReplaced(() => dialog.close());
 
   return (/** @type {string} */ wanted) => {
-    const [lot, { terms }] = [sale.lot(wanted), sale];
+    const lot = sale.lot(wanted);
+    const { terms } = sale;
     if (!lot || !terms) return;
     name = wanted;
     field.value = fieldAmount(bids.maxOf(lot) ?? lowest(lot, terms), terms);

@@ -35,12 +35,12 @@ export class Actions {
   #queue = Promise.resolve(true);
   #queued = 0;
   /**
-   * The bidding as this console last left it, which the clerk needs no time to read.
+   * The bidding after this console's last action. The clerk caused it, so it needs no reading time.
    * @type {Pick<Lot, 'lot' | 'bid' | 'source'> | null}
    */
   #own = null;
   #note = find('#feedback');
-  /** What the keys that are being worked off have done so far. */
+  /** What the queued actions have done so far. */
   #done = /** @type {string[]} */ ([]);
   #undoDialog = new FormDialog('#undo-dialog');
   #api;
@@ -84,7 +84,8 @@ export class Actions {
       const bid = { id: randomId(), source, subject: paddle || undefined, amount: lot.minimum };
       const { seq } = await this.#api.change('POST', lotPath(lot.lot, 'bids'), bid);
       this.#own = { lot: lot.lot, bid: seq, source };
-      return `${joined(`${SOURCES[source]} bid of ${formatAmount(bid.amount, terms)}`, bidderText(paddle || null))}.`;
+      const bidText = `${SOURCES[source]} bid of ${formatAmount(bid.amount, terms)}`;
+      return `${joined(bidText, bidderText(paddle || null))}.`;
     });
   }
 
@@ -103,7 +104,8 @@ export class Actions {
     this.#desk.paddle = '';
     this.#run(async () => {
       requireOpen(lot);
-      if (!(lot.bid === null ? seen.isRead : this.#isKnown(seen))) throw new Error(`No hammer: ${JUST_CHANGED}`);
+      const hasSeenBidding = lot.bid === null ? seen.isRead : this.#isKnown(seen);
+      if (!hasSeenBidding) throw new Error(`No hammer: ${JUST_CHANGED}`);
       if (paddle && lot.source !== 'floor' && !isSamePaddle(lot.leader, paddle)) {
         throw new Error(`No hammer: ${bidderText(paddle)} does not lead (${leaderText(lot) || 'no bids'}).`);
       }
@@ -147,13 +149,16 @@ export class Actions {
         '#undo-text',
         `This bid goes only with the maximum of ${formatAmount(maximum.amount, terms)} (${whose}).`,
       );
-      this.#undoDialog.open({}, 'keep', async () => this.report(`${await retract()} Its maximum is removed.`));
+      this.#undoDialog.open({}, 'keep', async () => {
+        const retracted = await retract();
+        this.report(`${retracted} Its maximum is removed.`);
+      });
       return 'Nothing undone.';
     });
   }
 
   /**
-   * The maximum that would go with a lot's leading bid.
+   * The maximum that would be removed together with a lot's leading bid.
    * @param {Lot} lot
    */
   async #maximumBehind(lot) {
@@ -242,7 +247,10 @@ export class Actions {
     showNote(this.#note, text, '');
   }
 
-  /** @param {Seen} seen */
+  /**
+   * Whether the clerk knows the bidding: it was on the screen for long enough, or this console caused it.
+   * @param {Seen} seen
+   */
   #isKnown({ lot, isRead }) {
     const own = this.#own;
     return isRead || (own?.lot === lot.lot && own.bid === lot.bid && own.source === lot.source);

@@ -27,7 +27,9 @@ export function announceBids(room) {
   const edge = find('#flash');
   let timer = 0;
   const ring = () => {
-    if (wantsChime.checked) chime((audio ??= new AudioContext()));
+    if (!wantsChime.checked) return;
+    audio ??= new AudioContext();
+    chime(audio);
   };
   wantsChime.addEventListener('change', ring);
   on(room, 'bid', ({ source }) => {

@@ -16,7 +16,7 @@ import { element, find, setText, showNote } from './ui.js';
 /** @import { Bidder } from './types.js' */
 
 const PAGE_SIZE = 50;
-/** No message announces a new bidder. */
+/** The list is polled, since no message announces a new bidder. */
 const REFRESH_MS = 3000;
 const BY_NUMBER = new Intl.Collator(undefined, { numeric: true });
 
@@ -68,14 +68,15 @@ function openDialog(dialog, bidder, terms, save) {
  * @param {SaleState} sale
  */
 export function showBidders(api, sale) {
-  const [panel, dialog] = [find('#bidders'), new FormDialog('#bidder-dialog')];
+  const panel = find('#bidders');
+  const dialog = new FormDialog('#bidder-dialog');
   /** @type {Bidder[] | null} */
   let bidders = null;
   let requests = 0;
   const list = new PagedList(panel, {
     pageSize: PAGE_SIZE,
     noun: 'bidder',
-    items: () => (sale.terms && bidders) ?? [],
+    items: () => (sale.terms && bidders ? bidders : []),
     numberOf: ({ paddle }) => paddle,
     textOf: ({ name, subject }) => `${name ?? ''} ${subject ?? ''}`,
     row: (bidder) => bidderRow(bidder, /** @type {Sale} */ (sale.terms)),

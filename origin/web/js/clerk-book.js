@@ -10,11 +10,24 @@ import { find, showNote } from './ui.js';
 /** @import { ClerkApi } from './clerk-api.js' */
 /** @import { ClerkLot } from './types.js' */
 
+/**
+ * A lot with the number of the request that fetched it.
+ * @typedef {{lot: ClerkLot, request: number}} Entry
+ */
+
+/**
+ * Compares by revision, then by request: a lot's secrets can change without a new revision.
+ * @param {Entry} entry
+ * @param {Entry} known
+ */
+function isNewer(entry, known) {
+  if (entry.lot.revision > known.lot.revision) return true;
+  if (entry.lot.revision < known.lot.revision) return false;
+  return entry.request > known.request;
+}
+
 export class Book {
-  /**
-   * Each with the number of its request: a lot's revision need not change with its secrets.
-   * @type {Map<string, {lot: ClerkLot, request: number}>}
-   */
+  /** @type {Map<string, Entry>} */
   #entries = new Map();
   #requests = 0;
   /**
@@ -36,7 +49,7 @@ export class Book {
     });
     on(room, 'book', ({ lot }) => this.#follow(lot));
     on(room, 'lot', ({ lot, revision }) => {
-      // The open lots that a new listener is sent are in the catalogue too.
+      // Lots that arrive before `synced` need no request: the catalogue is fetched then.
       if (this.sale.isSynced && revision > (this.#entries.get(lot)?.lot.revision ?? -1)) this.#follow(lot);
     });
     on(room, 'reset', () => this.#entries.clear());
@@ -97,8 +110,8 @@ export class Book {
     const lots = answer.lots ?? [answer];
     for (const lot of lots) {
       const known = this.#entries.get(lot.lot);
-      const lead = known ? lot.revision - known.lot.revision || request - known.request : 1;
-      if (lead > 0) this.#entries.set(lot.lot, { lot, request });
+      const entry = { lot, request };
+      if (!known || isNewer(entry, known)) this.#entries.set(lot.lot, entry);
     }
     return lots;
   }

@@ -23,7 +23,8 @@ export function showCatalogue(book) {
     lots: () => sale.lots,
     whenEmpty: () => 'No lots yet.',
     row(lot) {
-      const [secrets, terms] = [book.secretsOf(lot), /** @type {Sale} */ (sale.terms)];
+      const secrets = book.secretsOf(lot);
+      const terms = /** @type {Sale} */ (sale.terms);
       const amounts = [lot.start, secrets?.reserve, secrets?.maximums[0]?.amount];
       const cells = amounts.map((amount) => amountCell(amount, terms));
       return lotTableRow(lot, figureCell(rangeText(lot, terms)), ...cells, cell(stateText(lot)));

@@ -27,6 +27,26 @@ function showKey(selector, isAvailable, hint) {
   setText(`${selector} small`, hint);
 }
 
+/**
+ * @param {string} text
+ * @param {string} tone
+ */
+function setReserve(text, tone) {
+  setText('#reserve', text);
+  find('#reserve').className = tone;
+}
+
+/**
+ * What the key for undo would do; empty for nothing.
+ * @param {Lot} lot
+ * @param {string} price
+ */
+function undoHint(lot, price) {
+  if (lot.state === 'open' && lot.bid !== null) return `The bid of ${price}`;
+  if (lot.state === 'closed' && lot.outcome !== 'withdrawn') return 'Reopen the lot';
+  return '';
+}
+
 export class Desk {
   /** @type {{lot: Lot, terms: Sale} | null} */
   #shown = null;
@@ -89,7 +109,7 @@ export class Desk {
     const { terms } = this.#book.sale;
     this.#heading.show(lot, terms);
     this.#shown = lot && terms ? { lot, terms } : null;
-    // Nothing is read while another tab of the console covers it.
+    // The reading time also starts again when the clerk returns from another tab of the console.
     this.#reading.show(JSON.stringify([lot?.lot, lot?.state, lot?.bid, lot?.minimum, find('#rostrum').hidden]));
     if (!lot || !terms) return;
 
@@ -128,28 +148,37 @@ export class Desk {
   #showReserve(lot, terms) {
     const secrets = this.#book.secretsOf(lot);
     const amount = secrets?.reserve ? `Reserve ${formatAmount(secrets.reserve, terms)}` : '';
-    const verdict = lot.state === 'open' ? (lot.reserve_met ? ' met' : ' not met') : '';
-    setText('#reserve', amount ? amount + verdict : secrets ? 'No reserve' : '');
-    find('#reserve').className = amount && verdict ? (lot.reserve_met ? 'good' : 'warn') : '';
+    if (!amount) {
+      setReserve(secrets ? 'No reserve' : '', '');
+    } else if (lot.state !== 'open') {
+      setReserve(amount, '');
+    } else if (lot.reserve_met) {
+      setReserve(`${amount} met`, 'good');
+    } else {
+      setReserve(`${amount} not met`, 'warn');
+    }
   }
 
   /** Each key says what it would do now. */
   #showKeys() {
     if (!this.#shown) return;
     const { lot, terms } = this.#shown;
-    const [isOpen, isRead] = [lot.state === 'open', this.#reading.isOver()];
-    const [ask, price] = [formatAmount(lot.minimum, terms), formatAmount(lot.price, terms)];
+    const isOpen = lot.state === 'open';
+    const isRead = this.#reading.isOver();
+    const ask = formatAmount(lot.minimum, terms);
+    const price = formatAmount(lot.price, terms);
     const paddle = bidderText(this.paddle || null);
     const wouldSell = lot.bid !== null && lot.reserve_met;
-    const isReopenable = lot.state === 'closed' && lot.outcome !== 'withdrawn';
-    const undone = isOpen && lot.bid !== null ? `The bid of ${price}` : isReopenable ? 'Reopen the lot' : '';
+    const hammerHint = wouldSell ? `Sell at ${price}` : 'Close unsold';
+    const undone = undoHint(lot, price);
+    const awaitsHammer = isOpen && !lot.closes_at;
     const [next] = this.#book.sale.waiting;
     showKey('#floor', isOpen, isOpen ? joined(ask, paddle) : '');
     showKey('#phone', isOpen, isOpen ? joined(ask, paddle || 'Paddle first') : '');
     showKey('#warn', isOpen, isOpen && lot.warning ? 'Given' : '');
-    showKey('#hammer', isOpen && isRead, isOpen ? (wouldSell ? `Sell at ${price}` : 'Close unsold') : '');
+    showKey('#hammer', isOpen && isRead, isOpen ? hammerHint : '');
     showKey('#undo', undone !== '' && isRead, undone);
-    showKey('#next-lot', Boolean(next) && !(isOpen && !lot.closes_at), next ? `Open lot ${next.lot}` : '');
+    showKey('#next-lot', Boolean(next) && !awaitsHammer, next ? `Open lot ${next.lot}` : '');
     find('#pass').ariaDisabled = String(!isOpen || !isRead);
   }
 }

@@ -46,8 +46,8 @@ function fieldsOf(lot, terms) {
  */
 function memberOf(name, text, terms) {
   if (text === '') return null;
-  if (AMOUNTS.some((one) => one === name)) return requireAmount(text, terms);
-  return TIMES.some((one) => one === name) ? new Date(text).getTime() : text;
+  if (AMOUNTS.some((field) => field === name)) return requireAmount(text, terms);
+  return TIMES.some((field) => field === name) ? new Date(text).getTime() : text;
 }
 
 /**
@@ -96,7 +96,8 @@ export function startEditor(api, book) {
   });
 
   return (/** @type {string | null} */ name, /** @type {string} */ focused) => {
-    const [lot, { terms }] = [sale.lot(name), sale];
+    const lot = sale.lot(name);
+    const { terms } = sale;
     if (!terms || (name !== null && !lot)) return;
     edited = name;
     isWithdrawalAsked = false;
@@ -106,10 +107,8 @@ export function startEditor(api, book) {
     showField('lot', !lot);
     showField('buyer', lot?.outcome === 'sold');
 
-    const values = fieldsOf(
-      lot ? { ...book.secretsOf(lot), ...lot, reserve: book.secretsOf(lot)?.reserve } : {},
-      terms,
-    );
+    const secrets = lot && book.secretsOf(lot);
+    const values = fieldsOf(lot ? { ...secrets, ...lot, reserve: secrets?.reserve } : {}, terms);
     /** @type {Map<string, string>} as the fields hold them */
     const before = new Map();
     dialog.open(values, focused, async () => {

@@ -2,7 +2,7 @@
 import { counted, dateText, rangeText } from './lot-text.js';
 import { sentence, sentenceOf } from './room-requests.js';
 import { amountCell, cell, figureCell } from './table.js';
-import { element, find, setText, showNote } from './ui.js';
+import { element, find, setText, showNote, twoDigits } from './ui.js';
 
 /** @import { Sale } from '../sdk/types.js' */
 /** @import { ClerkApi } from './clerk-api.js' */
@@ -14,8 +14,9 @@ const ROWS_SHOWN = 200;
 /** This device's offset from UTC, as `+01:00`. */
 function localOffset() {
   const minutes = -new Date().getTimezoneOffset();
-  const parts = [Math.floor(Math.abs(minutes) / 60), Math.abs(minutes) % 60];
-  return (minutes < 0 ? '-' : '+') + parts.map((part) => String(part).padStart(2, '0')).join(':');
+  const sign = minutes < 0 ? '-' : '+';
+  const distance = Math.abs(minutes);
+  return `${sign}${twoDigits(Math.floor(distance / 60))}:${twoDigits(distance % 60)}`;
 }
 
 /**

@@ -39,7 +39,9 @@ export function startKeys(desk, commands) {
     onPress(
       button,
       (event) => desk.look(event),
-      (seen) => seen && command(seen),
+      (seen) => {
+        if (seen) command(seen);
+      },
     );
   }
 
@@ -56,14 +58,22 @@ export function startKeys(desk, commands) {
     'keydown',
     (event) => {
       if (event.target === field || isForOthers(event)) return;
-      const [key, seen] = [keyOf(event), desk.look(event)];
+      const key = keyOf(event);
+      const seen = desk.look(event);
       if (!seen || (key === 'enter' && !canNameBuyer(seen))) return;
-      if (/^\d$/.test(key)) desk.paddle += event.repeat ? '' : key;
-      else if (key === 'backspace') desk.paddle = desk.paddle.slice(0, -1);
-      else if (key === 'escape') desk.paddle = '';
-      else if (key === '#') field.focus();
-      else if (!Object.hasOwn(commands, key)) return;
-      else if (!event.repeat) commands[key](seen);
+      if (/^\d$/.test(key)) {
+        desk.paddle += event.repeat ? '' : key;
+      } else if (key === 'backspace') {
+        desk.paddle = desk.paddle.slice(0, -1);
+      } else if (key === 'escape') {
+        desk.paddle = '';
+      } else if (key === '#') {
+        field.focus();
+      } else if (Object.hasOwn(commands, key)) {
+        if (!event.repeat) commands[key](seen);
+      } else {
+        return;
+      }
       event.preventDefault();
       event.stopPropagation();
     },

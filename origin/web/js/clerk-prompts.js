@@ -44,7 +44,8 @@ export function startPrompts(sale, actions) {
     commission({ lot, terms }) {
       const suggested = lot.state === 'closed' ? sale.waiting.at(0) : lot;
       commission.open({ lot: suggested?.lot ?? '', subject: '', amount: '' }, 'lot', async () => {
-        const [name, subject] = [lotNamed(commission.value('lot')), commission.value('subject')];
+        const name = lotNamed(commission.value('lot'));
+        const subject = commission.value('subject');
         const amount = requireAmount(commission.value('amount'), terms);
         const minimum = sale.lot(name)?.minimum ?? 0;
         const tooLow =
@@ -58,7 +59,10 @@ export function startPrompts(sale, actions) {
       });
     },
     go() {
-      go.open({ lot: '' }, 'lot', async () => actions.report(await actions.open(lotNamed(go.value('lot')))));
+      go.open({ lot: '' }, 'lot', async () => {
+        const name = lotNamed(go.value('lot'));
+        actions.report(await actions.open(name));
+      });
     },
   };
 }

@@ -40,7 +40,8 @@ function showFigures(book, terms) {
  * @param {string | null} token
  */
 function playClips(room, token) {
-  const [dialog, video] = [find('#clip-dialog', HTMLDialogElement), find('#clip', HTMLVideoElement)];
+  const dialog = find('#clip-dialog', HTMLDialogElement);
+  const video = find('#clip', HTMLVideoElement);
   find('#outcomes').addEventListener('click', (event) => {
     const link = event.target;
     if (!(link instanceof HTMLAnchorElement) || !link.dataset.clip) return;
@@ -74,7 +75,8 @@ export function showResults(room, api, book, { stream, token }) {
 
   /** @param {Lot} lot */
   const row = (lot) => {
-    const [terms, isSold] = [/** @type {Sale} */ (sale.terms), lot.outcome === 'sold'];
+    const terms = /** @type {Sale} */ (sale.terms);
+    const isSold = lot.outcome === 'sold';
     const naming = { type: 'button', class: 'link warn', 'data-lot': lot.lot, 'data-field': 'buyer' };
     return lotTableRow(
       lot,

@@ -72,12 +72,15 @@ export function showEarlierSales(api, sale, stream) {
  * @param {() => void} onBegun
  */
 export function offerNextSale(api, sale, onBegun) {
-  const [button, dialog] = [find('#next-sale', HTMLButtonElement), new FormDialog('#next-sale-dialog')];
+  const button = find('#next-sale', HTMLButtonElement);
+  const dialog = new FormDialog('#next-sale-dialog');
   sale.watch(() => {
     button.disabled = !sale.hasCatalogue || !sale.terms?.lots;
   });
   button.addEventListener('click', () => {
-    const [ends, open, waiting] = [sale.terms?.sale, sale.open.at(0), sale.waiting.length];
+    const ends = sale.terms?.sale;
+    const open = sale.open.at(0);
+    const waiting = sale.waiting.length;
     showNote(find('#series-note'), open ? `Lot ${open.lot} is still open: close it first.` : '');
     if (open) return;
     const unnamed = sale.lots.filter(({ outcome, leader }) => outcome === 'sold' && leader === UNNAMED);

@@ -19,7 +19,10 @@ class Bands {
   constructor(selector, labels) {
     this.#rows = find(`${selector} .bands`);
     this.#labels = labels;
-    find(`${selector} > button`).addEventListener('click', () => this.#add(['', ''])[0].focus());
+    find(`${selector} > button`).addEventListener('click', () => {
+      const [from] = this.#add(['', '']);
+      from.focus();
+    });
     this.show([]);
   }
 
@@ -59,7 +62,8 @@ function requirePercent(text) {
  * @param {SaleState} sale
  */
 export function startTerms(api, sale) {
-  const [form, note] = [find('#terms'), find('#terms-note')];
+  const form = find('#terms');
+  const note = find('#terms-note');
   const [title, currency, extension] = ['title', 'currency', 'extend_by'].map((name) =>
     find(`[name="${name}"]`, HTMLInputElement, form),
   );
@@ -102,7 +106,8 @@ export function startTerms(api, sale) {
     };
     let unit = sale.terms;
     if (unit?.currency !== basics.currency) {
-      // Only the server knows a currency's decimals, so a new one is set first. A typing error must not get that far.
+      // Only the server knows a currency's decimals, so a new currency is saved first.
+      // Reading the tables beforehand throws on a typing error, while nothing has changed yet.
       readTables({ decimals: 3 });
       unit = /** @type {Sale} */ (await api.change('PUT', 'sale', basics));
     }

@@ -31,6 +31,8 @@ const STATES = {
  */
 function rowsOf(stats) {
   const { lost = 0, received = 0 } = stats;
+  const lossPercent = received > 0 ? (Math.max(lost, 0) * 100) / (lost + received) : null;
+  const codecs = [stats.codec, stats.audioCodec].filter(Boolean).map((codec) => codec?.split('.')[0]);
   return [
     ['Resolution', stats.width ? `${stats.width} × ${stats.height}` : '–'],
     ['Bitrate', bitrate(stats.bitrate)],
@@ -40,16 +42,8 @@ function rowsOf(stats) {
     ['Target latency', stats.targetMs ? milliseconds(stats.targetMs) : 'lowest'],
     ['Buffer', milliseconds(stats.bufferMs)],
     ['Round trip', milliseconds(stats.rttMs)],
-    stats.protocol === 'webrtc'
-      ? ['Packet loss', received > 0 ? number((Math.max(lost, 0) * 100) / (lost + received), 1, ' %') : '–']
-      : ['Stalls', number(stats.stalls)],
-    [
-      'Codecs',
-      [stats.codec, stats.audioCodec]
-        .filter(Boolean)
-        .map((codec) => codec?.split('.')[0])
-        .join(' + ') || '–',
-    ],
+    stats.protocol === 'webrtc' ? ['Packet loss', number(lossPercent, 1, ' %')] : ['Stalls', number(stats.stalls)],
+    ['Codecs', codecs.join(' + ') || '–'],
   ];
 }
 
@@ -88,7 +82,7 @@ export class Figures {
     );
   }
 
-  /** Begins to update. Reading the clock from each frame takes CPU time that ordinary viewers are spared. */
+  /** Begins to update. Called only on demand, since reading the clock from each frame takes CPU time. */
   start() {
     if (this.burntInClock) return;
     this.burntInClock = new BurntInClock(this.#element.video);
@@ -101,7 +95,8 @@ export class Figures {
     if (!player || !this.burntInClock) return;
     const { stats, state, route, error } = player;
     if (stats.protocol) this.#title.textContent = PROTOCOLS[stats.protocol];
-    Object.assign(this.#node, { textContent: stats.node, hidden: !route?.several });
+    this.#node.textContent = stats.node ?? '';
+    this.#node.hidden = !route?.several;
     showPill(this.#pill, ...STATES[state]);
     const { visible, latest, samples } = this.burntInClock;
     const latency = state === 'playing' ? (latest ?? stats.latencyMs) : null;

@@ -64,7 +64,7 @@ export class FormDialog {
       await action();
       if (closes && this.#submit === opening) this.#dialog.close();
     } catch (error) {
-      // A failure is shown although the dialog was dismissed meanwhile.
+      // If the dialog was dismissed meanwhile, it opens again to show the failure.
       if (!this.isOpen) this.#dialog.showModal();
       showNote(this.#note, sentenceOf(error));
     }

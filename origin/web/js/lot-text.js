@@ -1,6 +1,7 @@
 // How the pages of a sale word a lot: its estimate, its bidder and its state.
 import { formatAmount } from './amounts.js';
 import { nameOf } from './room-page.js';
+import { timerText } from './ui.js';
 
 /** @import { Lot, Sale } from '../sdk/types.js' */
 /** @import { Tone } from './ui.js' */
@@ -88,9 +89,7 @@ export function scheduleText({ state, opens_at: opensAt, closes_at: closesAt }) 
 function countdownText(leftMs) {
   const seconds = Math.ceil(Math.max(leftMs, 0) / 1000);
   if (seconds >= 2 * DAY_S) return `${Math.floor(seconds / DAY_S)} days`;
-  const [hours, minutes] = [Math.floor(seconds / 3600), Math.floor(seconds / 60) % 60];
-  const [first, ...rest] = [...(hours ? [hours] : []), minutes, seconds % 60];
-  return [first, ...rest.map((part) => String(part).padStart(2, '0'))].join(':');
+  return timerText(seconds);
 }
 
 /**

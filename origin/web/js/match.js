@@ -13,7 +13,8 @@ const LIVE_WINDOW_MS = 18_000;
 
 showChat(joinRoom('match'));
 const player = /** @type {HeadwaterPlayer} */ (find('headwater-player'));
-const [cameras, goals] = [find('#cameras'), find('#goals')];
+const cameras = find('#cameras');
+const goals = find('#goals');
 let isReplaying = false;
 if (!player.hasAttribute('captions')) player.captions = '';
 
@@ -49,7 +50,9 @@ function listGoal({ id, at, data }) {
 /** @param {string} angle */
 function cameraButton(angle) {
   const button = element('button', { type: 'button', value: angle }, `${angle.split('/').at(-1)} camera`);
-  button.addEventListener('click', () => (player.angle = angle));
+  button.addEventListener('click', () => {
+    player.angle = angle;
+  });
   return button;
 }
 

@@ -27,7 +27,7 @@ export async function watchAsOperator(player, stream) {
     const options = { method: 'POST', headers: authorization ? { authorization } : undefined };
     return /** @type {{token: string}} */ (await json(`/api/v1/streams/${stream}/-/operator-token`, options)).token;
   };
-  // One who may only read the API gets none.
+  // A user who may only read the API gets no operator's token.
   const token = await ask().then(
     () => ask,
     () => /^Bearer (.+)/.exec(authorization)?.[1],

@@ -67,7 +67,8 @@ export class PagedList {
     const range = lastPage > 0 ? `${first + 1}–${first + shown.length} of ${items.length}` : '';
     const empty = query ? `No ${noun} matches.` : whenEmpty();
     this.#count.textContent = items.length > 0 ? range : empty;
-    this.#back.hidden = this.#forward.hidden = lastPage === 0;
+    this.#back.hidden = lastPage === 0;
+    this.#forward.hidden = lastPage === 0;
     this.#back.ariaDisabled = String(this.#page === 0);
     this.#forward.ariaDisabled = String(this.#page === lastPage);
   }

@@ -30,11 +30,14 @@ function patchElement(present, wanted) {
 export function patch(parent, children) {
   for (const [index, wanted] of children.entries()) {
     const present = parent.childNodes[index];
-    if (!present) parent.append(wanted);
-    else if (present.isEqualNode(wanted)) continue;
-    else if (isSameItem(present, wanted))
+    if (present?.isEqualNode(wanted)) continue;
+    if (!present) {
+      parent.append(wanted);
+    } else if (isSameItem(present, wanted)) {
       patchElement(/** @type {Element} */ (present), /** @type {Element} */ (wanted));
-    else present.replaceWith(wanted);
+    } else {
+      present.replaceWith(wanted);
+    }
   }
   while (parent.childNodes.length > children.length) parent.lastChild?.remove();
 }

@@ -1,6 +1,7 @@
 // The test pattern: colour bars, motion, a clock with its barcode, and a beep every second.
 import { nodeTime } from './clock.js';
 import { draw as drawCode } from './clockcode.js';
+import { twoDigits } from './ui.js';
 
 /** @import { Source } from './types.js' */
 
@@ -21,11 +22,9 @@ const BEEP_HZ = 880;
 /** @param {number} now */
 function clock(now) {
   const date = new Date(now);
-  /** @param {number} value */
-  const pad = (value) => String(value).padStart(2, '0');
-  return `${pad(date.getHours())}:${pad(date.getMinutes())}:${pad(date.getSeconds())}.${String(
-    date.getMilliseconds(),
-  ).padStart(3, '0')}`;
+  const time = [date.getHours(), date.getMinutes(), date.getSeconds()].map(twoDigits).join(':');
+  const milliseconds = String(date.getMilliseconds()).padStart(3, '0');
+  return `${time}.${milliseconds}`;
 }
 
 /**
@@ -136,7 +135,8 @@ export function startPattern(options) {
     drawFrame(context, options, background, frame, nodeTime());
     frame += 1;
     // Firefox has `requestFrame` on the stream, not the track.
-    (video.requestFrame ? video : stream).requestFrame?.();
+    if (video.requestFrame) video.requestFrame();
+    else stream.requestFrame?.();
     ticker.postMessage('done');
   };
   ticker.postMessage(options.fps);

@@ -18,13 +18,17 @@ const tokenInput = find('#token', HTMLInputElement);
 
 /** @param {string | null} protocol */
 function addPlayer(protocol) {
-  const attributes = { ...playerAttributes(stream, query), ...(isComparing && { protocol, muted: '' }) };
+  const attributes = playerAttributes(stream, query);
+  if (isComparing) {
+    attributes.protocol = protocol;
+    attributes.muted = '';
+  }
   const player = /** @type {HeadwaterPlayer} */ (document.createElement('headwater-player'));
   for (const [name, value] of Object.entries(attributes)) if (value !== null) player.setAttribute(name, value);
   const card = element('section', { class: 'card pad stack' });
   find('#players').append(player);
   find('#figures').append(card);
-  player.addEventListener('state', () => keepScreenOn(players.some(({ element: one }) => one.state === 'playing')));
+  player.addEventListener('state', () => keepScreenOn(players.some((shown) => shown.element.state === 'playing')));
   player.addEventListener('error', ({ detail }) => findToken(player, detail));
   return { element: player, figures: new Figures(player, card) };
 }
@@ -43,8 +47,8 @@ async function findToken(player, { code }) {
 
 function showFigures() {
   if (!details.open && !query.has('log')) return;
-  if (!players[0].figures.burntInClock)
-    followClock(players[0].element.player?.route?.server.url ?? window.location.origin);
+  const [first] = players;
+  if (!first.figures.burntInClock) followClock(first.element.player?.route?.server.url ?? window.location.origin);
   for (const { figures } of players) figures.start();
 }
 
@@ -58,10 +62,9 @@ window.headwater = { page: 'play', stream, players };
 const compared = new URLSearchParams(query);
 for (const name of ['whep', 'hls', 'protocol', 'compare']) compared.delete(name);
 if (!isComparing) compared.set('compare', '1');
-Object.assign(find('#compare'), {
-  href: `?${compared}`,
-  textContent: isComparing ? 'Show one player' : 'Compare WebRTC and HTTP',
-});
+const compareLink = find('#compare', HTMLAnchorElement);
+compareLink.href = `?${compared}`;
+compareLink.textContent = isComparing ? 'Show one player' : 'Compare WebRTC and HTTP';
 details.open = isComparing;
 details.addEventListener('toggle', showFigures);
 queueMicrotask(showFigures);
@@ -76,7 +79,8 @@ tokenForm.addEventListener('submit', (event) => {
 const share = find('#share');
 share.addEventListener('click', () => {
   const given = query.get('servers');
-  copy(`${window.location.origin}/play/${stream}${given ? `?${new URLSearchParams({ servers: given })}` : ''}`, share);
+  const search = given ? `?${new URLSearchParams({ servers: given })}` : '';
+  copy(`${window.location.origin}/play/${stream}${search}`, share);
 });
 const embed = find('#embed');
 embed.addEventListener('click', () =>
@@ -90,9 +94,11 @@ embed.addEventListener('click', () =>
 /** @type {Partial<Record<string, 'togglePlay' | 'toggleMute' | 'toggleFullscreen'>>} */
 const KEYS = { k: 'togglePlay', m: 'toggleMute', f: 'toggleFullscreen' };
 document.addEventListener('keydown', (event) => {
-  const [action, [target]] = [KEYS[event.key.toLowerCase()], event.composedPath()];
+  const action = KEYS[event.key.toLowerCase()];
+  const [target] = event.composedPath();
   if (!action || event.defaultPrevented || event.repeat || event.ctrlKey || event.metaKey || event.altKey) return;
   if (target instanceof Element && target.matches('input:not([type="range"]), select')) return;
   event.preventDefault();
-  (players.find((one) => one.element === document.activeElement) ?? players[0]).element.ui[action]();
+  const focused = players.find((player) => player.element === document.activeElement) ?? players[0];
+  focused.element.ui[action]();
 });

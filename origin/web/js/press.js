@@ -64,7 +64,8 @@ export function onPress(button, look, act) {
   });
   button.addEventListener('click', (event) => {
     // Assistive technology clicks without a press, and an earlier press may have ended without a click.
-    const seen = press?.isPointer === event.detail > 0 ? press.seen : look(event);
+    const isPointerClick = event.detail > 0;
+    const seen = press?.isPointer === isPointerClick ? press.seen : look(event);
     press = null;
     act(seen);
   });

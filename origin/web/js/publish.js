@@ -74,7 +74,7 @@ function applyQuery() {
   fields.codec.value = sendable.includes(codec) ? codec : (sendable[0] ?? 'VP8');
 }
 
-/** A preview that is open closes, since it has the old settings. */
+/** Passes the form's settings to the element, and closes an open preview, which has the old ones. */
 function applySettings() {
   const { size, codec, fps, bitrate: rate, layers, audio, source } = fields;
   const attributes = { resolution: size, codec, fps, bitrate: rate, layers };
@@ -91,11 +91,9 @@ async function start() {
   if (publisher.running) return;
   if (fields.source.value === 'pattern') {
     const [width, height] = fields.size.value.split('x').map(Number);
-    const [fps, withCode, withAudio] = [
-      Number(fields.fps.value),
-      query.get('clock') !== '0',
-      fields.audio.value === 'on',
-    ];
+    const fps = Number(fields.fps.value);
+    const withCode = query.get('clock') !== '0';
+    const withAudio = fields.audio.value === 'on';
     pattern = startPattern({ width, height, fps, label: stream, withCode, withAudio });
     element.stream = pattern.stream;
   }

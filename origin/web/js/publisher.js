@@ -64,8 +64,9 @@ export class Publisher {
     const servers = this.#followsCluster ? [] : this.#servers.list.map(({ url }) => url);
     publisher.configure({ stream, servers, codec, bitrate, fps, layers });
     publisher.start();
-    while (publisher.running)
+    while (publisher.running) {
       await new Promise((resolve) => publisher.addEventListener('state', resolve, { once: true }));
+    }
   }
 
   stop() {

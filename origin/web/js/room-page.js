@@ -7,14 +7,15 @@ import { element, find, showNote, showPill } from './ui.js';
 /** @import { Receipt, RoomMessage } from '../sdk/types.js' */
 
 const REACTIONS = { '❤️': 'Love', '😂': 'Laughter', '😮': 'Surprise', '⚡': 'Excitement' };
-/** Rising symbols per count, and at a time. */
+/** Maximum number of rising symbols: for each reaction in a message, and on the screen. */
 const RISING = { each: 5, max: 40 };
 
 /** A name for rooms that take guests. It lasts as long as the tab. */
 export function guestName() {
   const fresh = `Guest ${1000 + Math.floor(Math.random() * 9000)}`;
   try {
-    return (sessionStorage.guest ??= fresh);
+    sessionStorage.guest ??= fresh;
+    return sessionStorage.guest;
   } catch {
     // The browser forbids storage.
     return fresh;
@@ -37,7 +38,8 @@ export function addPlayer(attributes) {
  * @param {'auction' | 'watch' | 'match'} page
  */
 export function joinRoom(page) {
-  const [stream, query] = [streamOfPage(`examples/${page}`), new URLSearchParams(window.location.search)];
+  const stream = streamOfPage(`examples/${page}`);
+  const query = new URLSearchParams(window.location.search);
   const attributes = playerAttributes(stream, query);
   // A bidder must see what is being sold now.
   const player = addPlayer({ ...attributes, ...(page === 'auction' && { dvr: '0' }) });
@@ -72,11 +74,10 @@ export const nameOf = (subject) => subject?.replace(/^guest:/, '') ?? 'Anonymous
 export function money(amount, currency) {
   if (!currency) return amount.toLocaleString();
   const format = { style: /** @type {const} */ ('currency'), currency };
-  const value = amount / 10 ** (new Intl.NumberFormat(undefined, format).resolvedOptions().maximumFractionDigits ?? 2);
-  return value.toLocaleString(undefined, {
-    ...format,
-    ...(Number.isInteger(value) && { maximumFractionDigits: 0, minimumFractionDigits: 0 }),
-  });
+  const { maximumFractionDigits: decimals = 2 } = new Intl.NumberFormat(undefined, format).resolvedOptions();
+  const value = amount / 10 ** decimals;
+  const digits = Number.isInteger(value) ? { maximumFractionDigits: 0, minimumFractionDigits: 0 } : {};
+  return value.toLocaleString(undefined, { ...format, ...digits });
 }
 
 /**
@@ -106,18 +107,15 @@ function showConnection(room) {
   on(room, 'state', () => {
     const { subject } = room.client;
     if (room.state === 'open') showPill(pill, subject ? nameOf(subject) : 'Watching', 'good');
-    else
-      showPill(
-        pill,
-        room.state === 'failed' ? 'Not connected' : 'Reconnecting',
-        room.state === 'failed' ? 'bad' : 'busy',
-      );
+    else if (room.state === 'failed') showPill(pill, 'Not connected', 'bad');
+    else showPill(pill, 'Reconnecting', 'busy');
   });
 }
 
 /** @param {Room} room */
 function showReactions(room) {
-  const [bar, rising] = [find('#reactions'), find('#rising')];
+  const bar = find('#reactions');
+  const rising = find('#rising');
   for (const [name, label] of Object.entries(REACTIONS)) {
     const button = element('button', { type: 'button', 'aria-label': label }, name);
     button.addEventListener('click', () => room.react(name));
@@ -127,13 +125,10 @@ function showReactions(room) {
     bar.hidden = !room.client.rights.some((right) => right === 'chat' || right === 'bid');
   });
   on(room, 'reactions', ({ counts }) => {
-    // Clients may send any name.
+    // Clients may send any name, so only the known ones are shown.
     for (const name of Object.keys(REACTIONS)) {
-      for (
-        let left = Math.min(counts[name] ?? 0, RISING.each);
-        left > 0 && rising.childElementCount < RISING.max;
-        left -= 1
-      ) {
+      const wanted = Math.min(counts[name] ?? 0, RISING.each);
+      for (let added = 0; added < wanted && rising.childElementCount < RISING.max; added += 1) {
         const symbol = element('span', {}, name);
         symbol.style.right = `${3 + Math.random() * 14}%`;
         symbol.addEventListener('animationend', () => symbol.remove());
@@ -148,7 +143,9 @@ function showReactions(room) {
  * @param {Room} room
  */
 function showPoll(room) {
-  const [card, choices, note] = [find('#poll'), find('#choices'), find('#poll-note')];
+  const card = find('#poll');
+  const choices = find('#choices');
+  const note = find('#poll-note');
   let shown = { poll: '', opened_at: 0 };
   /**
    * @param {string} poll
@@ -184,7 +181,8 @@ function showPoll(room) {
       button.disabled = state !== 'open';
       find('b', HTMLElement, button).textContent = share;
     });
-    find('#votes').textContent = `${total} ${total === 1 ? 'vote' : 'votes'}${state === 'open' ? '' : ' · closed'}`;
+    const noun = total === 1 ? 'vote' : 'votes';
+    find('#votes').textContent = `${total} ${noun}${state === 'open' ? '' : ' · closed'}`;
   });
 }
 
@@ -195,12 +193,11 @@ function showProduct(room) {
     card.hidden = !product;
     if (!product) return;
     const { title, price, currency, url, image } = product;
-    card.replaceChildren(
-      ...[
-        image && element('img', { src: image, alt: '' }),
-        element('div', {}, element('h2', {}, title), element('p', {}, price === null ? '' : money(price, currency))),
-        url && element('a', { href: url, target: '_blank', rel: 'noopener', 'aria-label': `Buy ${title}` }, 'Buy'),
-      ].filter(Boolean),
-    );
+    const priceText = price === null ? '' : money(price, currency);
+    card.replaceChildren(element('div', {}, element('h2', {}, title), element('p', {}, priceText)));
+    if (image) card.prepend(element('img', { src: image, alt: '' }));
+    if (url) {
+      card.append(element('a', { href: url, target: '_blank', rel: 'noopener', 'aria-label': `Buy ${title}` }, 'Buy'));
+    }
   });
 }

@@ -5,7 +5,7 @@ import { backOff, pause } from '../sdk/waiting.js';
 /** @import { Room } from '../sdk/headwater.js' */
 /** @import { NodeError } from '../sdk/request.js' */
 
-/** As for a bid: nobody expects an older request to take effect. */
+/** Maximum time to repeat a request, the same as for a bid. A user does not expect it to take effect later. */
 const GIVE_UP_AFTER_MS = 20_000;
 /** Maximum wait for a response's headers. */
 const TRY_TIMEOUT_MS = 10_000;
@@ -22,7 +22,10 @@ async function tryOnce(room, path, options) {
   const { node } = room;
   const ended = new AbortController();
   const timeout = setTimeout(() => ended.abort(), TRY_TIMEOUT_MS);
-  const watch = setInterval(() => (room.node === node ? room.check() : ended.abort()), CHECK_EVERY_MS);
+  const watch = setInterval(() => {
+    if (room.node === node) room.check();
+    else ended.abort();
+  }, CHECK_EVERY_MS);
   try {
     const response = await request(`${node ?? ''}${path}`, { cache: 'no-cache', ...options, signal: ended.signal });
     clearTimeout(timeout);
@@ -77,4 +80,7 @@ export function sentenceOf(error) {
 }
 
 /** @param {string} text */
-export const sentence = (text) => `${text.charAt(0).toUpperCase()}${text.slice(1)}${/[.?!]$/.test(text) ? '' : '.'}`;
+export function sentence(text) {
+  const fullStop = /[.?!]$/.test(text) ? '' : '.';
+  return text.charAt(0).toUpperCase() + text.slice(1) + fullStop;
+}

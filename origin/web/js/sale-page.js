@@ -10,7 +10,7 @@ import { find, setText, showNote, showPill } from './ui.js';
 /** @import { Lot } from '../sdk/types.js' */
 /** @import { LotSource } from './sale-state.js' */
 
-/** These pages show nothing that waits for the video. */
+/** The messages that these pages show at once, without waiting for the video to reach their time. */
 const IMMEDIATE = ['sale', 'lot', 'bid', 'retraction', 'standing', 'book', 'paddle-taken', 'synced'];
 const VIDEO_DELAY_MAX_MS = 1000;
 const PAINT_MS = 50;
@@ -79,13 +79,15 @@ export function publicLots(fetchAsListener) {
  * @param {boolean} showsPaddle
  */
 function showConnection(room, showsPaddle) {
-  const [pill, problem] = [find('#connection'), find('#problem')];
+  const pill = find('#connection');
+  const problem = find('#problem');
   on(room, 'error', ({ message }) => showNote(problem, message));
   on(room, 'state', () => {
     document.body.dataset.connection = room.state;
     if (room.state === 'open') {
       showNote(problem, '');
-      showPill(pill, (showsPaddle && bidderText(room.client.subject)) || 'Connected', 'good');
+      const paddle = showsPaddle ? bidderText(room.client.subject) : '';
+      showPill(pill, paddle || 'Connected', 'good');
     } else if (room.state === 'failed') {
       showPill(pill, 'Not connected', 'bad');
     } else {

@@ -109,7 +109,8 @@ export class SaleState {
       this.#isPaintDue = false;
       const lacksCurrent = Boolean(this.terms?.current) && !this.current && !this.hasCatalogue;
       const canShow = this.isSynced ? !lacksCurrent : this.current?.state === 'open';
-      if (canShow) for (const view of this.#views) view();
+      if (!canShow) return;
+      for (const view of this.#views) view();
     });
   }
 
@@ -148,7 +149,9 @@ export class SaleState {
     if (this.terms && terms.sale > this.terms.sale) this.#forgetSalesBefore(terms.sale);
     this.terms = terms;
     const identity = `${terms.began_at} ${terms.first_seq}`;
-    if (this.#identity && identity !== this.#identity) for (const listener of this.#onOtherSale) listener();
+    if (this.#identity && identity !== this.#identity) {
+      for (const listener of this.#onOtherSale) listener();
+    }
     this.#identity = identity;
     if (this.isSynced) this.#fetchCurrent();
     if (this.isSynced && isNewCatalogue) this.reload();
@@ -164,7 +167,7 @@ export class SaleState {
     this.repaint();
   }
 
-  /** A new listener is sent only the open lots. */
+  /** Fetches the current lot if it is missing: a new listener is sent only the open lots. */
   #fetchCurrent() {
     if (this.terms?.current && !this.current) this.refresh(this.terms.current);
   }

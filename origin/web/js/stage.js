@@ -25,7 +25,7 @@ function fill(seat, name) {
   element.setAttribute('token', tokenOfPage() ?? '');
   if (seat !== role) {
     element.setAttribute('autoplay', '');
-    // Rewinding one of two would put them out of step.
+    // Rewinding one of the two streams would put them out of step.
     element.setAttribute('dvr', '0');
   }
   // Those on stage talk to each other, so they must not wait for the audience's target latency.
@@ -36,7 +36,8 @@ function fill(seat, name) {
 
 document.title = `${stream} · Stage`;
 find('#stream').textContent = stream;
-Object.assign(find('#advice'), { textContent: ADVICE[role], hidden: role === 'audience' });
+find('#advice').textContent = ADVICE[role];
+find('#advice').hidden = role === 'audience';
 fill('host', stream);
 const guest = /** @type {HeadwaterPlayer} */ (fill('guest', `${stream}/guest`));
 if (role === 'audience') {
@@ -46,7 +47,7 @@ if (role === 'audience') {
     if (['playing', 'waiting', 'ended', 'failed'].includes(state)) seat.hidden = state !== 'playing';
   });
 } else {
-  // The audience does not load it.
+  // Only those on stage need the publisher's library.
   import('/sdk/publisher.js');
 }
 if (role === 'host') guest.texts = { 'not-live': 'Waiting for your guest', 'stream-ended': 'Your guest has left' };

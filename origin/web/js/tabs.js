@@ -21,7 +21,9 @@ export function startTabs(onChange) {
     tab.tabIndex = index === 0 ? 0 : -1;
     tab.addEventListener('click', () => select(tab.getAttribute('aria-controls')));
     tab.addEventListener('keydown', ({ key }) => {
-      const target = { ArrowLeft: index - 1, ArrowRight: (index + 1) % tabs.length, Home: 0, End: -1 }[key];
+      /** @type {Partial<Record<string, number>>} */
+      const targets = { ArrowLeft: index - 1, ArrowRight: (index + 1) % tabs.length, Home: 0, End: -1 };
+      const target = targets[key];
       if (target === undefined) return;
       tabs.at(target)?.focus();
       tabs.at(target)?.click();

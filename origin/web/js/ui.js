@@ -66,6 +66,20 @@ export function number(value, digits = 0, unit = '') {
   return isNumber(value) ? `${value.toFixed(digits)}${unit}` : '–';
 }
 
+/** @param {number} value */
+export const twoDigits = (value) => String(value).padStart(2, '0');
+
+/**
+ * `0:07` or `1:02:03`.
+ * @param {number} seconds a whole number
+ */
+export function timerText(seconds) {
+  const hours = Math.floor(seconds / 3600);
+  const minutes = Math.floor(seconds / 60) % 60;
+  if (hours > 0) return `${hours}:${twoDigits(minutes)}:${twoDigits(seconds % 60)}`;
+  return `${minutes}:${twoDigits(seconds % 60)}`;
+}
+
 /**
  * Formats a duration: `4 s`, `12 min`, `3 h 05 min`.
  * @param {number} seconds
@@ -76,7 +90,7 @@ export function lasted(seconds) {
   const minutes = Math.floor(seconds / 60);
   if (minutes < 60) return `${minutes} min`;
   if (minutes >= 48 * 60) return `${Math.floor(minutes / 1440)} days ${Math.floor(minutes / 60) % 24} h`;
-  return `${Math.floor(minutes / 60)} h ${String(minutes % 60).padStart(2, '0')} min`;
+  return `${Math.floor(minutes / 60)} h ${twoDigits(minutes % 60)} min`;
 }
 
 /**
@@ -153,12 +167,13 @@ export class Spark {
   /** @param {(number | null)[]} values */
   show(values) {
     this.#values = values.slice(-this.#points);
-    const top = Math.max(...this.#values.map((one) => one ?? 0)) * 1.15 || 1;
+    const peak = Math.max(...this.#values.map((value) => value ?? 0));
+    const top = peak * 1.15 || 1;
     const offset = this.#points - this.#values.length;
-    const points = this.#values.flatMap((one, at) =>
-      one === null ? [] : [[offset + at, (98 - (one / top) * 94).toFixed(1)]],
+    const points = this.#values.flatMap((value, index) =>
+      value === null ? [] : [[offset + index, (98 - (value / top) * 94).toFixed(1)]],
     );
-    const line = points.map(([x, y], at) => `${at === 0 ? 'M' : 'L'}${x} ${y}`).join('');
+    const line = points.map(([x, y], index) => `${index === 0 ? 'M' : 'L'}${x} ${y}`).join('');
     this.#line.setAttribute('d', line);
     this.#area.setAttribute('d', line && `${line}L${points.at(-1)?.[0]} 100L${points[0][0]} 100Z`);
   }
@@ -185,7 +200,8 @@ function copyFromField(text) {
  * @param {HTMLElement} button
  */
 export async function copy(text, button) {
-  const label = (button.dataset.label ??= button.textContent);
+  button.dataset.label ??= button.textContent;
+  const { label } = button.dataset;
   let copied;
   try {
     await navigator.clipboard.writeText(text);

@@ -7,7 +7,8 @@ const QUESTIONS_MAX = 50;
 
 const room = joinRoom('watch');
 showChat(room);
-const [list, form] = [find('#questions'), find('#ask-form', HTMLFormElement)];
+const list = find('#questions');
+const form = find('#ask-form', HTMLFormElement);
 /** @type {Map<string, {votes: number, item: HTMLElement, count: HTMLElement}>} */
 const questions = new Map();
 

@@ -15,7 +15,8 @@ const MINUTE_MS = 60_000;
  */
 function roundUp(value) {
   const magnitude = 10 ** Math.floor(Math.log10(value));
-  return magnitude * ([1, 2, 4, 6, 8].find((factor) => factor * magnitude >= value) ?? 10);
+  const factor = [1, 2, 4, 6, 8].find((candidate) => candidate * magnitude >= value) ?? 10;
+  return factor * magnitude;
 }
 
 /**
@@ -60,14 +61,16 @@ export function chart({ title, read, format, minTop, intervalMs }, { points, ste
     hourCycle: 'h23',
   });
   const curves = runsOf(samples, intervalMs ?? stepMs).map((run) => {
-    const line = `M${run.map(({ time, value }) => `${xOf(time)} ${Math.round(SIZE * (1 - value / top))}`).join('L')}`;
+    const corners = run.map(({ time, value }) => `${xOf(time)} ${Math.round(SIZE * (1 - value / top))}`);
+    const line = `M${corners.join('L')}`;
     return [
       shape('path', { class: 'area', d: `${line}V${SIZE}H${xOf(run[0].time)}Z` }),
       shape('path', { class: run.length === 1 ? 'line dot' : 'line', d: `${line}h0` }),
     ];
   });
   const steps = points.map((point) => {
-    const [value, problem] = [read(point) ?? null, problemOf?.(point)];
+    const value = read(point) ?? null;
+    const problem = problemOf?.(point);
     if (value === null && !problem) return null;
     const left = Math.max(0, xOf(point.time - stepMs / 2));
     const right = Math.min(SIZE, xOf(point.time + stepMs / 2));

@@ -63,8 +63,9 @@ class SpanFields {
     this.#applyLength();
     this.length.oninput = () => this.#applyLength();
     this.from.oninput = () => {
-      if (this.length.value === 'all')
+      if (this.length.value === 'all') {
         this.length.value = this.last - this.first > HOUR_MS ? String(HOUR_MS) : 'custom';
+      }
       this.#applyLength();
     };
     this.to.oninput = () => {
@@ -116,8 +117,12 @@ export function clipEditor(recording, close) {
 
   function update() {
     const { span, mistake } = fields;
-    download.hidden = preview.hidden = mistake !== null;
-    if (mistake) return showNote(summary, mistake);
+    download.hidden = mistake !== null;
+    preview.hidden = mistake !== null;
+    if (mistake) {
+      showNote(summary, mistake);
+      return;
+    }
     download.href = addressOf(recording, 'mp4', span);
     const extent = span ? `A clip of ${lasted((span.to - span.from) / 1000)}` : 'The whole recording';
     showNote(summary, `${extent}. Any pause or outage is left out.`, '');
@@ -125,7 +130,10 @@ export function clipEditor(recording, close) {
 
   /** @param {HTMLInputElement} control */
   function takePosition(control) {
-    if (!player.mediaTime) return showNote(summary, 'Play the recording up to that moment first.');
+    if (!player.mediaTime) {
+      showNote(summary, 'Play the recording up to that moment first.');
+      return;
+    }
     control.value = localTime(player.mediaTime);
     control.dispatchEvent(new Event('input', { bubbles: true }));
   }

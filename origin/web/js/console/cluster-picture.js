@@ -22,7 +22,8 @@ export const stateOf = ({ state, connected }) => (state !== 'down' && !connected
 function box(node) {
   const state = stateOf(node);
   const name = node.name.length > NAME_LENGTH_MAX ? `…${node.name.slice(1 - NAME_LENGTH_MAX)}` : node.name;
-  const detail = state === 'up' ? node.role === 'origin' && counted(node.streams, 'stream') : state;
+  const load = node.role === 'origin' ? counted(node.streams, 'stream') : '';
+  const detail = state === 'up' ? load : state;
   return shape(
     'g',
     { class: `node ${state} ${node.leader ? 'leader' : ''}` },
@@ -48,7 +49,9 @@ export function clusterPicture({ nodes }, available) {
   const columns = Math.floor((width - TRUNK - GAP) / (BOX.width + GAP));
   const sorted = nodes.toSorted((a, b) => a.role.localeCompare(b.role));
   const regions = new Set(sorted.map(({ region }) => region));
-  const [bands, links, boxes] = /** @type {SVGElement[][]} */ ([[], [], []]);
+  const bands = [];
+  const links = [];
+  const boxes = [];
   const isOneRow = regions.size === 1 && nodes.length <= columns;
   const trunk = isOneRow ? TRUNK + GAP + BOX.width / 2 : 2;
   let top = 0;

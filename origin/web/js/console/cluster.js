@@ -78,7 +78,8 @@ function nodeRow(node) {
 
 /** @returns {View} */
 export function clusterView() {
-  const [drawing, list] = [h('div'), pending()];
+  const drawing = h('div');
+  const list = pending();
   async function refresh() {
     const { cluster } = session;
     render(drawing, clusterPicture(cluster, drawing.clientWidth));

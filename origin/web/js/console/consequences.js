@@ -36,7 +36,10 @@ export const EFFECTS_OF_TURNING_OFF = {
 };
 
 /** @param {Entry} entry of `record` */
-export const storageOf = ({ to, keep }) => `in ${to}, kept ${!keep || keep === '0s' ? 'without limit' : `for ${keep}`}`;
+export function storageOf({ to, keep }) {
+  const retention = !keep || keep === '0s' ? 'without limit' : `for ${keep}`;
+  return `in ${to}, kept ${retention}`;
+}
 
 /**
  * The networks and countries to which a rule limits viewers; empty for anywhere.
@@ -46,8 +49,10 @@ export const limitsOf = (rule) => [rule?.networks, rule?.countries].map(valueTex
 
 /** @param {Entry} [rule] */
 function accessUnder(rule) {
-  if (!rule)
-    return `No rule then applies, so ${session.node.open ? 'anyone' : 'only clients with credentials'} may watch and publish.`;
+  if (!rule) {
+    const who = session.node.open ? 'anyone' : 'only clients with credentials';
+    return `No rule then applies, so ${who} may watch and publish.`;
+  }
   const [play, publish] = [rule.play, rule.publish].map((who) => AUDIENCES[String(who)] ?? 'clients with credentials');
   return `The rule ${rule.id} then applies: ${play} may watch from ${limitsOf(rule) || 'anywhere'}, and ${publish} may publish.`;
 }
@@ -103,5 +108,6 @@ export async function consequencesOfDeleting({ name, ordered }, entry) {
       `This is the last rule, user or key. Unless a configuration file protects the cluster, this turns off access control: ${who} may then watch and publish, without a token.`,
     ];
   }
-  return [...lockout, ...(ordered ? await effectsByPattern(name, entry) : [effectOf(name)])];
+  const effects = ordered ? await effectsByPattern(name, entry) : [effectOf(name)];
+  return [...lockout, ...effects];
 }

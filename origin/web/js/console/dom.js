@@ -53,13 +53,19 @@ export const shape = (name, attributes, ...children) =>
  * @param {Iterable<Node>} nodes
  */
 function byIdentity(nodes) {
+  /** @type {Map<string, Node>} */
+  const identified = new Map();
   let position = 0;
-  return new Map(
-    [...nodes].map((node) => {
-      const key = node instanceof Element && node.getAttribute('data-key');
-      return [key ? `${node.nodeName}=${key}` : `${node.nodeName}#${position++}`, node];
-    }),
-  );
+  for (const node of nodes) {
+    const key = node instanceof Element && node.getAttribute('data-key');
+    if (key) {
+      identified.set(`${node.nodeName}=${key}`, node);
+    } else {
+      identified.set(`${node.nodeName}#${position}`, node);
+      position += 1;
+    }
+  }
+  return identified;
 }
 
 /**
@@ -70,8 +76,9 @@ function update(present, wanted) {
   if (present.nodeValue !== wanted.nodeValue) present.nodeValue = wanted.nodeValue;
   if (!(present instanceof Element && wanted instanceof Element)) return;
   for (const name of present.getAttributeNames()) if (!wanted.hasAttribute(name)) present.removeAttribute(name);
-  for (const { name, value } of wanted.attributes)
+  for (const { name, value } of wanted.attributes) {
     if (present.getAttribute(name) !== value) present.setAttribute(name, value);
+  }
   if (present instanceof HTMLElement && wanted instanceof HTMLElement) present.onclick = wanted.onclick;
   updateChildren(present, wanted.childNodes);
 }

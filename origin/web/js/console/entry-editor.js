@@ -42,7 +42,7 @@ export const described = (text) =>
   text
     .replace(/; repeat the section for more/, '')
     .split('`')
-    .map((part, index) => (index % 2 ? h('code', {}, part) : part));
+    .map((part, index) => (index % 2 === 1 ? h('code', {}, part) : part));
 
 export const idInput = () =>
   input({ required: true, maxlength: 128, pattern: '[A-Za-z0-9._~@\\-]+', title: 'Letters, digits and . _ ~ @ -' });
@@ -200,7 +200,8 @@ async function askToDelete(section, entry) {
  * @param {Entry} entry
  */
 function switchButton({ name: section }, entry) {
-  const [effect, name] = [EFFECTS_OF_TURNING_OFF[section], nameOf(entry)];
+  const effect = EFFECTS_OF_TURNING_OFF[section];
+  const name = nameOf(entry);
   if (!effect) return null;
   async function submit() {
     await setEnabled(section, entry, !entry.enabled);

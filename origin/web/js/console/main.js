@@ -76,8 +76,9 @@ function showRoute() {
   closeDialogs();
   document.title = `${view.title} · Headwater`;
   find('#view').replaceChildren(...nodesOf(view.content));
+  const section = route.page === 'new' ? 'streams' : route.page;
   for (const link of find('#sections').querySelectorAll('a')) {
-    link.ariaCurrent = link.hash === `#/${route.page === 'new' ? 'streams' : route.page}` ? 'page' : null;
+    link.ariaCurrent = link.hash === `#/${section}` ? 'page' : null;
   }
 }
 
@@ -130,7 +131,8 @@ async function keepRefreshing() {
 function focusContent() {
   const main = find('#main');
   const field = main.querySelector('#view [autofocus]');
-  (field instanceof HTMLElement ? field : main).focus({ preventScroll: true });
+  const target = field instanceof HTMLElement ? field : main;
+  target.focus({ preventScroll: true });
 }
 
 window.addEventListener('hashchange', () => {

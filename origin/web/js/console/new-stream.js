@@ -75,7 +75,8 @@ async function store(id, [draft, ...rest]) {
   if (!draft.body) return store(id, rest);
   const entry = await createEntry(draft.section, id, draft.body);
   try {
-    return [...(entry.warnings ?? []), ...(await store(id, rest))];
+    const laterWarnings = await store(id, rest);
+    return [...(entry.warnings ?? []), ...laterWarnings];
   } catch (error) {
     await deleteEntry(draft.section, entry).catch((cause) =>
       notify(`Delete ${id} from ${draft.section} under Settings`, [explain(cause)]),
@@ -178,7 +179,8 @@ export function newStreamView() {
 
   async function submit() {
     const stream = streamNameIn(name);
-    const [play, storage] = [access.chosen(), recording.chosen()];
+    const play = access.chosen();
+    const storage = recording.chosen();
     const drafts = [];
     // The rule comes last, since it may turn on access control.
     if (storage) drafts.push(await draftRecording(stream, storage));

@@ -73,7 +73,9 @@ export function recordingsView({ query }) {
   const stream = query.get('stream');
   const pager = new Pager('Search by stream', draw);
   const day = pager.filter('day', 'Day', input({ type: 'date' }));
-  const [summary, editor, list] = [h('span'), h('div', { class: 'stack' }), pending()];
+  const summary = h('span');
+  const editor = h('div', { class: 'stack' });
+  const list = pending();
   /** @type {{recordings: Recording[], total: number, problems: string[]} | null} */
   let answer = null;
   let limit = Number(query.get('limit'));

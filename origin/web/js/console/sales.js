@@ -55,8 +55,11 @@ function askForSale(room) {
     async submit() {
       const stream = streamNameIn(name);
       /** @type {(right: string, sub: string) => Promise<string | undefined>} */
-      const tokenFor = async (right, sub) =>
-        needsTokens ? (await signToken({ play: [stream], room: [right], sub }, lifetime.value)).token : undefined;
+      const tokenFor = async (right, sub) => {
+        if (!needsTokens) return undefined;
+        const { token } = await signToken({ play: [stream], room: [right], sub }, lifetime.value);
+        return token;
+      };
       tell(
         `The sale of ${stream}`,
         note([
@@ -109,15 +112,17 @@ export function salesView() {
   function draw() {
     if (!rooms) return;
     const found = rooms.filter(({ room }) => pager.matches(room));
-    if (rooms.length === 0)
+    if (rooms.length === 0) {
       render(list, emptyState('No sales yet', 'A sale is listed once its clerk has saved its terms or a lot.'));
-    else if (found.length === 0) render(list, noMatch());
-    else
+    } else if (found.length === 0) {
+      render(list, noMatch());
+    } else {
       render(
         list,
         table('Sales', ['Stream', 'Lots', 'State', ''], pager.pageOf(found).map(saleRow)),
         pager.controls(found.length),
       );
+    }
   }
 
   async function refresh() {

@@ -65,7 +65,9 @@ function entryCells(section, entry, leading) {
 export function settingsView({ name }) {
   const pager = new Pager('Search entries', refreshNow);
   const menu = h('nav', { class: 'menu', 'aria-label': 'Sections' });
-  const [about, add, list] = [h('div'), actions(), pending()];
+  const about = h('div');
+  const add = actions();
+  const list = pending();
 
   async function refresh() {
     const sections = await listSections();
@@ -82,7 +84,10 @@ export function settingsView({ name }) {
         ),
       ),
     );
-    if (!section) return render(list, emptyState('There is no such section', 'Choose one from the list.'));
+    if (!section) {
+      render(list, emptyState('There is no such section', 'Choose one from the list.'));
+      return;
+    }
     const { entries, total } = await listEntries(section.name, {
       search: pager.search,
       offset: pager.offset,
@@ -101,12 +106,14 @@ export function settingsView({ name }) {
       button('Add an entry', () => askToAdd(section), 'main'),
     );
     const rows = entries.map((entry) => row(entry.id, ...entryCells(section, entry, leading)));
-    if (total > 0) render(list, table('Entries', COLUMNS, rows), pager.controls(total));
-    else
+    if (total > 0) {
+      render(list, table('Entries', COLUMNS, rows), pager.controls(total));
+    } else {
       render(
         list,
         pager.search ? noMatch() : emptyState('No entries yet', 'An entry that you add here applies on all nodes.'),
       );
+    }
   }
 
   const content = [

@@ -8,7 +8,8 @@ import { notify } from './notice.js';
 
 /** @param {string} protocol the one that takes a bearer token */
 function rareFields(protocol) {
-  const [token, fingerprint] = [input(), input()];
+  const token = input();
+  const fingerprint = input();
   const element = h(
     'details',
     {},

@@ -73,11 +73,10 @@ function statusOf({ direction, entry, connections }) {
   const relevant = direction === 'pull' && connected.length > 0 ? connected : connections;
   const troubled = relevant.filter(({ problem }) => problem);
   const hasSeveral = direction === 'push' && connections.length > 1;
-  const causes = [
-    ...new Set(
-      troubled.map(({ stream, problem }) => (hasSeveral ? `${stream}: ${problem}` : capitalized(problem ?? ''))),
-    ),
-  ];
+  const texts = troubled.map(({ stream, problem }) =>
+    hasSeveral ? `${stream}: ${problem}` : capitalized(problem ?? ''),
+  );
+  const causes = [...new Set(texts)];
   if (troubled.some(({ state }) => state !== 'connected')) return { label: 'Failing', tone: 'bad', causes };
   if (connected.length === 0) return { label: 'Connecting', tone: 'busy', causes };
   return { label: 'Connected', tone: causes.length > 0 ? 'warn' : 'good', causes };
@@ -98,7 +97,9 @@ export function failuresByStream(connections) {
   for (const { id, direction, stream, state, problem } of connections) {
     if (!problem || state === 'connected' || (direction === 'pull' && pulled.has(stream))) continue;
     const sentence = `${direction === 'pull' ? 'The camera' : `The restream ${id}`} fails: ${problem}`;
-    failures.set(stream, (failures.get(stream) ?? new Set()).add(sentence));
+    const sentences = failures.get(stream) ?? new Set();
+    sentences.add(sentence);
+    failures.set(stream, sentences);
   }
   return failures;
 }
@@ -146,7 +147,8 @@ export function sourcesView() {
     'Show',
     select({ '': 'All', pull: 'Cameras', push: 'Restreams', bad: 'Failing' }),
   );
-  const [trouble, list] = [h('div', { class: 'stack' }), pending()];
+  const trouble = h('div', { class: 'stack' });
+  const list = pending();
   /** @type {[string, Source][] | null} */
   let sources = null;
   /** The one that was just added is listed first, so that its state is on screen. */
@@ -157,11 +159,21 @@ export function sourcesView() {
     pager.matches(source.id, source.url, ...source.streams) &&
     ['', source.direction, statusOf(source).tone].includes(filter.value);
 
+  /**
+   * @param {Source} a
+   * @param {Source} b
+   */
+  function compareNewestFirst(a, b) {
+    if (a.id === newest && b.id !== newest) return -1;
+    if (b.id === newest && a.id !== newest) return 1;
+    return compare(a, b);
+  }
+
   function draw() {
     if (!sources) return;
     const found = sources.filter(([, source]) => isWanted(source));
-    found.sort(([, a], [, b]) => Number(b.id === newest) - Number(a.id === newest) || compare(a, b));
-    if (sources.length === 0)
+    found.sort(([, a], [, b]) => compareNewestFirst(a, b));
+    if (sources.length === 0) {
       render(
         list,
         emptyState(
@@ -171,13 +183,15 @@ export function sourcesView() {
             : 'Idle ones are shown only to admins, on an origin.',
         ),
       );
-    else if (found.length === 0) render(list, noMatch());
-    else
+    } else if (found.length === 0) {
+      render(list, noMatch());
+    } else {
       render(
         list,
         table('Cameras and restreams', ['Stream', 'Address', 'State', ''], pager.pageOf(found).map(sourceRow)),
         pager.controls(found.length),
       );
+    }
   }
 
   /** @param {string} id */

@@ -29,9 +29,11 @@ export function showStatus(viewError) {
   const own = cluster.nodes.find(({ id }) => id === cluster.this);
   const up = cluster.nodes.filter(({ state, connected }) => state !== 'down' && connected).length;
   const total = cluster.nodes.length;
-  if (cluster.quorum)
+  if (cluster.quorum) {
     showPill(find('#state'), total === 1 ? 'Running' : `${up} of ${total} nodes up`, up === total ? 'good' : 'warn');
-  else showPill(find('#state'), 'No quorum', 'bad');
+  } else {
+    showPill(find('#state'), 'No quorum', 'bad');
+  }
   setText('#node', `Connected to ${own?.name ?? node.role}`);
   setText('#version', `Headwater ${node.version}`);
   find('#view').classList.toggle('stale', viewError !== null);

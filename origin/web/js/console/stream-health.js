@@ -31,8 +31,9 @@ function labelsOf(stream) {
     if (track.kind === 'video' && track.bitrate > 0) parts.push(bitrate(track.bitrate));
     labels.push(parts.join(' '));
   }
-  for (const { name, state } of stream.renditions ?? [])
+  for (const { name, state } of stream.renditions ?? []) {
     labels.push(`${name.replace('video-', '')} ${RENDITION_STATES[state] ?? 'unavailable'}`);
+  }
   const { publishers = [], links = 0 } = stream.redundancy ?? {};
   labels.push(...publishers.map(({ role, state }) => `${role} ${state.replace('-', ' ')}`));
   if (links > 0) labels.push(links === 1 ? '1 link' : `${links} links merged`);
@@ -109,7 +110,9 @@ function playersCard({ viewers, reporting, startup_ms: startup, regions = {} }) 
 
 /** @param {string} name */
 export function healthTab(name) {
-  const [top, side, plots] = [pending(), h('div', { class: 'stack' }), h('div')];
+  const top = pending();
+  const side = h('div', { class: 'stack' });
+  const plots = h('div');
   const tree = treeCard(name);
 
   /** @param {Stream | null} [stream] */

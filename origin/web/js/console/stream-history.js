@@ -54,8 +54,9 @@ function watchTime({ points }) {
 
 /** @param {History} history */
 export function charts(history) {
-  if (history.points.length === 0)
+  if (history.points.length === 0) {
     return emptyState('Nothing in the last hour', 'Charts appear once the stream is published.');
+  }
   const quality = QUALITY.map((series) => chart(series, history));
   const [latency] = quality;
   return h(
@@ -74,20 +75,26 @@ export function charts(history) {
 }
 
 /** @param {string | null} code */
-const countryName = (code) => (code && /^[A-Z]{2}$/.test(code) ? countryNames.of(code) : code) ?? 'Unknown';
+function countryName(code) {
+  const isRegionCode = code !== null && /^[A-Z]{2}$/.test(code);
+  const name = isRegionCode ? countryNames.of(code) : code;
+  return name ?? 'Unknown';
+}
 
 /** @param {History} history */
 export function countriesCard({ countries, knows_countries: isKnown }) {
-  if (!isKnown)
+  if (!isKnown) {
     return card(
       'Countries',
       note(['To see where viewers are, set ', h('code', {}, '[auth] geo'), ' to a country database on each node.']),
     );
+  }
   const shares = countries.map(({ country, watch_seconds: seconds }) => ({ name: countryName(country), seconds }));
   shares.sort((a, b) => b.seconds - a.seconds);
   const rest = shares.splice(COUNTRIES_SHOWN);
-  if (rest.length > 0)
+  if (rest.length > 0) {
     shares.push({ name: `${rest.length} more`, seconds: rest.reduce((sum, { seconds }) => sum + seconds, 0) });
+  }
   const longest = Math.max(1, ...shares.map(({ seconds }) => seconds));
   const bars = shares.map(({ name, seconds }) =>
     h(

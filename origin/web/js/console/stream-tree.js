@@ -25,8 +25,9 @@ function pathLabels({ parent, coming }, tree) {
     // The owner does not know the capture time of frames from SRT or RTMP.
     if (parent !== null || coming.delay_ms > 0) labels.push(`${milliseconds(coming.delay_ms)} behind the camera`);
   }
-  if (coming.parent !== parent)
+  if (coming.parent !== parent) {
     labels.push(coming.parent === null ? 'looking for a parent' : `now from ${sender?.name ?? coming.parent}`);
+  }
   return labels;
 }
 

@@ -105,7 +105,9 @@ export function streamsView() {
     select({ '': 'All streams', live: 'Live', offline: 'Not live', problems: 'With problems' }),
   );
   const order = pager.filter('order', 'Order', select({ '': 'By name', viewers: 'By viewers' }));
-  const [summary, totals, list] = [h('span'), h('div', { class: 'stack' }), pending()];
+  const summary = h('span');
+  const totals = h('div', { class: 'stack' });
+  const list = pending();
   /** @type {StreamSummary[] | null} */
   let streams = null;
   let configured = { at: -Infinity, names: /** @type {string[]} */ ([]) };
@@ -116,7 +118,7 @@ export function streamsView() {
       (stream) => pager.matches(stream.name, stream.node) && (FILTERS[filter.value]?.(stream) ?? true),
     );
     if (order.value) found.sort((a, b) => b.viewers - a.viewers);
-    if (streams.length === 0)
+    if (streams.length === 0) {
       render(
         list,
         emptyState(
@@ -126,13 +128,15 @@ export function streamsView() {
             : 'Choose “New stream” to get what to paste into OBS. A stream also appears here as soon as it is published.',
         ),
       );
-    else if (found.length === 0) render(list, noMatch());
-    else
+    } else if (found.length === 0) {
+      render(list, noMatch());
+    } else {
       render(
         list,
         table('Streams', ['Stream', 'State', 'Input', 'Audience', ''], pager.pageOf(found).map(streamRow)),
         pager.controls(found.length),
       );
+    }
   }
 
   async function refresh() {
@@ -142,8 +146,9 @@ export function streamsView() {
       get('cluster/sources'),
     ]);
     try {
-      if (mayManage() && performance.now() - configured.at > SETTINGS_MAX_AGE_MS)
+      if (mayManage() && performance.now() - configured.at > SETTINGS_MAX_AGE_MS) {
         configured = { at: performance.now(), names: await namesInSettings() };
+      }
     } finally {
       // The live streams are shown even if the settings cannot be read.
       const names = new Set(owned.map(({ name }) => name));

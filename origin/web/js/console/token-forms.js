@@ -19,7 +19,9 @@ const ROOM_RIGHTS = {
 };
 
 export function askForToken() {
-  const [subject, play, publish] = [input(), input(), input()];
+  const subject = input();
+  const play = input();
+  const publish = input();
   const sessions = input({ type: 'number', min: 1, placeholder: 'No limit' });
   const access = select({ '': 'No access', api: 'Read', admin: 'Read and change (admin)' });
   const room = select(ROOM_RIGHTS);
@@ -48,8 +50,9 @@ export function askForToken() {
         sub: subject.value.trim() || undefined,
         max_sessions: sessions.valueAsNumber || undefined,
       };
-      if (!claims.play && !claims.publish && !access.value)
+      if (!claims.play && !claims.publish && !access.value) {
         throw new Error('This token would allow nothing. Name a stream, or give it access to the API.');
+      }
       const { token, expires, warnings } = await signToken(claims, lifetime.value);
       tell(
         'Your token',
@@ -73,10 +76,8 @@ export function askToRevoke(claims) {
     action: 'Revoke',
     isDestructive: true,
     async submit() {
-      await send(
-        'DELETE',
-        `tokens/${encodeURIComponent(claims.jti ?? '')}${queryOf({ expires: claims.exp && Math.ceil(claims.exp) })}`,
-      );
+      const query = queryOf({ expires: claims.exp && Math.ceil(claims.exp) });
+      await send('DELETE', `tokens/${encodeURIComponent(claims.jti ?? '')}${query}`);
       notify('The token is revoked');
     },
   });
@@ -88,8 +89,10 @@ export function askToRevoke(claims) {
  */
 function claimsIn(token) {
   try {
-    const binary = atob(token.split('.')[1].replaceAll('-', '+').replaceAll('_', '/'));
-    return { ...JSON.parse(new TextDecoder().decode(Uint8Array.from(binary, (byte) => byte.charCodeAt(0)))) };
+    const [, payload] = token.split('.');
+    const binary = atob(payload.replaceAll('-', '+').replaceAll('_', '/'));
+    const bytes = Uint8Array.from(binary, (byte) => byte.charCodeAt(0));
+    return { ...JSON.parse(new TextDecoder().decode(bytes)) };
   } catch (cause) {
     throw new Error('That is not a token. Paste all of it: three parts, joined by dots.', { cause });
   }
@@ -102,8 +105,9 @@ export function askToRevokePasted() {
     action: 'Continue',
     submit() {
       const claims = claimsIn(token.value.trim());
-      if (!claims.jti)
+      if (!claims.jti) {
         throw new Error('This token has no id (jti), so it cannot be revoked. Replace the key that signed it.');
+      }
       askToRevoke(claims);
     },
   });

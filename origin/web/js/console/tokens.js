@@ -34,9 +34,11 @@ function tokensIn(entries) {
   let isKeyRotated = false;
   for (const entry of entries) {
     const claims = entry.details ?? {};
-    if (entry.operation === 'rotateTokenKey') isKeyRotated = true;
-    else if (entry.operation === 'revokeToken') revoked.add(entry.path.split('?')[0].split('/').pop());
-    else {
+    if (entry.operation === 'rotateTokenKey') {
+      isKeyRotated = true;
+    } else if (entry.operation === 'revokeToken') {
+      revoked.add(entry.path.split('?')[0].split('/').pop());
+    } else {
       const isRevoked = isKeyRotated || revoked.has(claims.jti) || revoked.has(encodeURIComponent(claims.jti ?? ''));
       tokens.push({ claims, made: entry, isRevoked });
     }

@@ -36,12 +36,12 @@ function rowsOf(tree) {
     const below = children.get(node.id) ?? [];
     children.delete(node.id);
     // The node that serves the page is never collapsed.
-    /** @param {TreeNode} one */
-    const alwaysShown = (one) => one.children > 0 || one.id === tree.this;
-    const leaves = below.filter((one) => !alwaysShown(one));
+    /** @param {TreeNode} child */
+    const alwaysShown = (child) => child.children > 0 || child.id === tree.this;
+    const leaves = below.filter((child) => !alwaysShown(child));
     const listed = leaves.length > CHILDREN_SHOWN + 1 ? leaves.slice(0, CHILDREN_SHOWN) : leaves;
-    for (const one of below) {
-      if (alwaysShown(one) || listed.includes(one)) add(one, row, level + 1);
+    for (const child of below) {
+      if (alwaysShown(child) || listed.includes(child)) add(child, row, level + 1);
     }
     const omitted = leaves.length - listed.length;
     if (omitted > 0) rows.push({ omitted, parentRow: row, level: level + 1 });
@@ -89,7 +89,8 @@ export function treePicture(tree, available, labels) {
   const width = Math.max(available, BOX_WIDTH_MIN + tree.depth * INDENT);
   const groups = rows.map(({ node, parentRow, level, omitted }, row) => {
     const left = level * INDENT + 1;
-    const classes = node ? `${node.place} ${node.state} ${labels.has(node.id) ? 'active' : 'idle'}` : 'more';
+    const activity = node && labels.has(node.id) ? 'active' : 'idle';
+    const classes = node ? `${node.place} ${node.state} ${activity}` : 'more';
     return shape(
       'g',
       { class: `node ${classes}`, transform: `translate(${left} ${row * ROW + 1})` },
