@@ -18,7 +18,8 @@ const FILES = path.join(ROOT, 'deploy/observability');
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'headwater-alerts-'));
 const rules = fs.readFileSync(`${FILES}/alerts.yaml`, 'utf8');
 const fired = new Set();
-let [nodes, prometheus, api, browser, players, encoder] = [[]];
+let nodes = [];
+let prometheus, api, browser, players, encoder;
 
 function certify(days) {
   execFileSync(
@@ -77,7 +78,8 @@ before(async () => {
   ]);
   api = async (route) => (await (await fetch(`http://${address}/api/v1/${route}`)).json()).data;
   await until('three nodes are scraped', async () => (await api('query?query=up==1')).result.length === 3, 40_000);
-  [browser, players] = [await launch(), await servePlayers()];
+  browser = await launch();
+  players = await servePlayers();
   encoder = publishRtmp('alerts-encoder', nodes[0], 'live/show', { size: '320x180' });
   await nodes[0].live('live/show');
   await waitForFrames(await open(browser, 'alerts-whep', `${nodes[0].url}/play/live/show`), 'whep');

@@ -19,10 +19,8 @@ for (const values of [
 ]) {
   test(`the chart is valid with ${values}`, () => {
     run('helm', ['lint', '--strict', 'helm/headwater', '--set', values]);
-    const [file, text] = [
-      path.join(OUT, 'chart.yaml'),
-      run('helm', ['template', 'live', 'helm/headwater', '--set', values]),
-    ];
+    const file = path.join(OUT, 'chart.yaml');
+    const text = run('helm', ['template', 'live', 'helm/headwater', '--set', values]);
     fs.writeFileSync(file, text);
     run('kubernetes-validate', ['--strict', file]);
     const known = { POD_NAME: 'live-origin-0', POD_IP: '10.0.0.5', HOST_IP: '203.0.113.5', POD_INDEX: '0' };

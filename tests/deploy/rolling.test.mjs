@@ -128,7 +128,8 @@ function recordFreezes() {
   let last = performance.now();
   window.freeze = 0;
   const onFrame = (now) => {
-    [window.freeze, last] = [Math.max(window.freeze, now - last), now];
+    window.freeze = Math.max(window.freeze, now - last);
+    last = now;
     video.requestVideoFrameCallback(onFrame);
   };
   video.requestVideoFrameCallback(onFrame);
@@ -137,7 +138,9 @@ function recordFreezes() {
 let freezes;
 
 test('a rolling upgrade keeps the majority and all viewers', async (t) => {
-  const [origins, relays, done] = [[], [], new AbortController()];
+  const origins = [];
+  const relays = [];
+  const done = new AbortController();
   const settings = (more) =>
     Object.fromEntries(Object.entries(more).map(([key, value]) => [`HEADWATER_CLUSTER__${key}`, value]));
   const shared = { JOIN_URL: await joinService(t, origins), RELAY_SECRET: 'the-secret-of-the-relays' };

@@ -16,7 +16,8 @@ const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'headwater-nginx-'));
 
 /** One process with Debian's settings for files. */
 async function startNginx() {
-  const [rtmp, http] = [await ports(), await ports()];
+  const rtmp = await ports();
+  const http = await ports();
   fs.writeFileSync(
     `${folder}/nginx.conf`,
     `load_module /usr/lib/nginx/modules/ngx_rtmp_module.so;
@@ -52,7 +53,8 @@ execFileSync(
   words(`-v error -f lavfi -i testsrc2=size=1280x720:rate=30 -f lavfi -i sine=sample_rate=48000 -t 8
   -c:v libx264 -preset ultrafast -g 60 -b:v 2500k -maxrate 2500k -bufsize 2500k -c:a aac -b:a 128k ${folder}/source.mp4`),
 );
-const [node, nginx] = [await startNode('nginx-node'), await startNginx()];
+const node = await startNode('nginx-node');
+const nginx = await startNginx();
 const servers = [node, nginx];
 header('Headwater', 'nginx');
 await row('idle, CPU seconds per minute', 2, () => perMinute(servers));

@@ -8,7 +8,8 @@ import { Program } from '../e2e/lib/processes.mjs';
 import { OUT } from '../e2e/lib/wait.mjs';
 import { cpuSeconds, header, row } from '../peers/measure.mjs';
 
-const [WARM_UP_SECONDS, SECONDS] = [4, 12];
+const WARM_UP_SECONDS = 4;
+const SECONDS = 12;
 const ENGINES = ['openh264', 'libx264'];
 const RUNGS = [
   { lines: 480, width: 854, kbps: 1066 },

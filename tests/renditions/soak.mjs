@@ -55,7 +55,8 @@ await fixture.node.stop();
 
 const warm = rows.slice(WARM_UP_MINUTES);
 const growth = (key) => {
-  const [first, second] = [warm.slice(0, warm.length / 2), warm.slice(warm.length / 2)];
+  const first = warm.slice(0, warm.length / 2);
+  const second = warm.slice(warm.length / 2);
   return (
     percentile(
       second.map((row) => row[key]),

@@ -161,7 +161,8 @@ function isAudible(page, which) {
       context.createMediaStreamSource(new MediaStream(stream.getAudioTracks())).connect(analyser);
       const samples = new Float32Array(analyser.fftSize);
       let audible = false;
-      const [end, deadline] = [context.currentTime + 1, performance.now() + 10_000];
+      const end = context.currentTime + 1;
+      const deadline = performance.now() + 10_000;
       while (!audible && context.currentTime < end && performance.now() < deadline) {
         analyser.getFloatTimeDomainData(samples);
         audible = samples.some((sample) => Math.abs(sample) > threshold);

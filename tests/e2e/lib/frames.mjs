@@ -45,7 +45,8 @@ function toneShare(samples, radians) {
 
 /** When, in seconds, a steady tone is interrupted: by silence, or by the jump in phase that a lost packet leaves. */
 export async function toneBreaks(input, hertz, seconds) {
-  const [rate, window] = [8000, 200];
+  const rate = 8000;
+  const window = 200;
   // The decoder settles in the first half second.
   const filter = `aresample=${rate},atrim=start_sample=${rate / 2}:end_sample=${rate / 2 + seconds * rate}`;
   const args = `-nostdin -v error -t ${seconds + 3} ${input} -map 0:a:0 -af ${filter} -ac 1 -f f32le -`;

@@ -54,7 +54,9 @@ function peerLatencies(peer) {
  * figures of all frames, and those of each start.
  */
 export async function measureHls(fixture, stream, players = null) {
-  const [starts, frames, peerFrames] = [[], [], []];
+  const starts = [];
+  const frames = [];
+  const peerFrames = [];
   while (starts.length < HLS_STARTS) {
     const peer = players && (await openPlayer(fixture.browser, players, 'hls.js'));
     const page = await fixture.open('http', `/play/${stream}?protocol=http&autoplay=0&log=1`);

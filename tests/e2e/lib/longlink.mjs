@@ -6,7 +6,8 @@ import { once } from 'node:events';
 
 /** Tells whether the link loses a packet now: at random, or in outages that last `burstMs` on average. */
 function losses(link) {
-  let [isOut, changesAt] = [true, performance.now()];
+  let isOut = true;
+  let changesAt = performance.now();
   return () => {
     const { loss = 0, burstMs = 0 } = link;
     if (!burstMs || !loss) {
@@ -56,7 +57,8 @@ export async function udpLink(target, link, port = 0) {
 
 /** Passes data on in order. A lost packet holds up what follows for a round trip, as TCP's retransmission does. */
 function delayed(from, to, link) {
-  let [queue, sentAt] = [Promise.resolve(), 0];
+  let queue = Promise.resolve();
+  let sentAt = 0;
   const at = (time, act) => {
     queue = queue
       .then(

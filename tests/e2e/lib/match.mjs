@@ -22,7 +22,8 @@ function makeClip() {
   ffmpeg(`-f rawvideo -pix_fmt gray -s 36x1 -r 25 -i ${path}.gray -f lavfi -i anullsrc=r=48000:cl=mono:d=${SECONDS}
     -vf scale=320:16:flags=neighbor,setsar=1,format=yuv420p,pad=320:180:color=green
     -c:v libx264 -preset ultrafast -tune zerolatency -threads 1 -g 50 -c:a aac -aac_coder fast ${path}`);
-  const [file, tags] = [fs.readFileSync(path), []];
+  const file = fs.readFileSync(path);
+  const tags = [];
   for (let at = 13, size; at < file.length; at += size + 15) {
     size = file.readUIntBE(at + 1, 3);
     tags.push({ kind: file[at], time: file.readUIntBE(at + 4, 3), body: file.subarray(at + 11, at + 11 + size) });

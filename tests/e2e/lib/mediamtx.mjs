@@ -17,7 +17,8 @@ export async function startMediaMtx(t, name, settings = {}) {
     ['srtp', 'srtcp'],
   ]) {
     const even = 2 * Math.ceil((await ports(3)) / 2);
-    [at[rtp], at[rtcp]] = [`127.0.0.1:${even}`, `127.0.0.1:${even + 1}`];
+    at[rtp] = `127.0.0.1:${even}`;
+    at[rtcp] = `127.0.0.1:${even + 1}`;
   }
   const addresses = Object.fromEntries(
     Object.entries(at).map(([listener, address]) => [`${listener}Address`, address]),

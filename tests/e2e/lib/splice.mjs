@@ -1,6 +1,8 @@
 // Puts SCTE-35 sections, ID3 and KLV into an MPEG-TS file that ffmpeg has written.
 
-const [PACKET_BYTES, PMT_PID, CUE_PID] = [188, 0x1000, 0x1f4];
+const PACKET_BYTES = 188;
+const PMT_PID = 0x1000;
+const CUE_PID = 0x1f4;
 
 function crc(bytes) {
   const sum = bytes.reduce((before, byte) => {

@@ -43,7 +43,8 @@ function frameRate(frames, from, until) {
 
 /** The longest time without a media request in flight. */
 function longestGap(requests, from, until) {
-  let [quietSince, longest] = [from, 0];
+  let quietSince = from;
+  let longest = 0;
   for (const [began, ended] of requests.slice().sort(([a], [b]) => a - b)) {
     longest = Math.max(longest, began - quietSince);
     quietSince = Math.max(quietSince, ended);

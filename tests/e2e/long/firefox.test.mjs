@@ -47,7 +47,8 @@ async function obey() {
 async function openInFirefox(t, node, token) {
   const body = `<headwater-publisher id="studio" src="${node.url}/show" resolution="640x360" fps="15" bitrate="500000"></headwater-publisher>
     <script type="module">(${obey})()</script>`;
-  let [ask, answer] = [null, null];
+  let ask = null;
+  let answer = null;
   const site = await serve(async (request) => {
     if (request.url === '/token') return { body: token() };
     if (request.url !== '/next') return { type: 'text/html', body: customerHtml(node, body) };
@@ -68,7 +69,8 @@ async function openInFirefox(t, node, token) {
 test('Firefox publishes through mutes, other video, fresh tokens and a lost origin', async (t) => {
   execFileSync('ip', ['-batch', '-'], { input: NETWORK });
   const options = { env: { ...KEYS, HEADWATER_WEBRTC__PUBLIC_ADDRESSES: ADDRESS }, everywhere: ['webrtc'] };
-  const [browser, nodes] = [await launch(), await startCluster('firefox', 3, options)];
+  const browser = await launch();
+  const nodes = await startCluster('firefox', 3, options);
   const [viewed, , origin] = nodes;
   const viewer = await openCustomer(
     t,
@@ -93,7 +95,8 @@ test('Firefox publishes through mutes, other video, fresh tokens and a lost orig
   };
   const gets = (isWanted) =>
     until(`the viewer hears and sees: ${isWanted}`, async () => {
-      const [tone, brightness] = [await toneOfPlayer(viewer, 'viewer'), await brightnessOf(viewer, 'viewer')];
+      const tone = await toneOfPlayer(viewer, 'viewer');
+      const brightness = await brightnessOf(viewer, 'viewer');
       assert.deepEqual([tone > 0, brightness > 10], [isWanted, isWanted]);
       return true;
     });

@@ -58,7 +58,8 @@ test('both nodes’ libraries start, at the same moments of a segment', async (t
   for (const protocol of ['webrtc', 'http']) {
     const rounds = [];
     while (rounds.length < count) {
-      const [round, phaseMs] = [{}, (rounds.length * SEGMENT_MS) / count];
+      const round = {};
+      const phaseMs = (rounds.length * SEGMENT_MS) / count;
       const order = rounds.length % 2 ? ['baseline', 'current'] : ['current', 'baseline'];
       for (const name of order) round[name] = await start(name, protocol, phaseMs);
       console.log(`${protocol} ${rounds.push(round)} of ${count}: ${JSON.stringify(round)}`);

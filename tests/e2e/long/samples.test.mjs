@@ -105,7 +105,8 @@ for (const [, name, base64, expected] of cueSamples.matchAll(
   /"(.*)": \{\s*binary: +"(.*)",\s*((?:err|expected):[^]*?)\n\t\t\},/g,
 )) {
   test(`SCTE 35: ${name}`, () => {
-    const [input, isInvalid] = [Buffer.from(base64, 'base64'), expected.startsWith('err:')];
+    const input = Buffer.from(base64, 'base64');
+    const isInvalid = expected.startsWith('err:');
     const ours = execFileSync(`${TARGET}/debug/examples/scte35`, { input, encoding: 'utf8' }).match(/.+/g) ?? [];
     const cues = isInvalid ? ['refused: its table id, length or checksum is wrong'] : expectedCues(expected);
     assert.deepEqual(ours.sort(), cues.sort());

@@ -14,12 +14,15 @@ import { ffmpeg, scratchFolder } from '../lib/services.mjs';
 import { report, until } from '../lib/wait.mjs';
 
 const folder = scratchFolder();
-const [USER, PASSWORD, REGION] = ['recorder', 'copper-lantern', 'eu-west-2'];
+const USER = 'recorder';
+const PASSWORD = 'copper-lantern';
+const REGION = 'eu-west-2';
 const FRAME_RATE = 25;
 
 /** Returns MediaMTX's settings for TLS, and the fingerprint. */
 function selfSigned() {
-  const [key, certificate] = [`${folder}/key.pem`, `${folder}/certificate.pem`];
+  const key = `${folder}/key.pem`;
+  const certificate = `${folder}/certificate.pem`;
   const request = `req -x509 -newkey rsa:2048 -nodes -subj /CN=camera -keyout ${key} -out ${certificate}`;
   execFileSync('openssl', request.split(' '), { stdio: 'pipe' });
   const of = (protocol) => ({
@@ -79,7 +82,8 @@ before(() => {
 
 test('one lost packet of audio is noticed', async () => {
   for (const codec of ['aac', 'libopus']) {
-    const [whole, cut] = [`${folder}/${codec}.mka`, `${folder}/${codec}-cut.mka`];
+    const whole = `${folder}/${codec}.mka`;
+    const cut = `${folder}/${codec}-cut.mka`;
     ffmpeg(`-f lavfi -i sine=440:d=4:r=48000 -c:a ${codec} ${whole}`);
     ffmpeg(`-i ${whole} -c copy -bsf:a noise=drop=not(n-100) ${cut}`);
     assert.deepEqual(await toneBreaks(`-i ${whole}`, 440, 3), [], codec);
@@ -89,7 +93,8 @@ test('one lost packet of audio is noticed', async () => {
 
 test('every protocol carries every frame, after a restart of either side too', async (t) => {
   const sent = await frameChecksums(`-i ${folder}/show.mp4`);
-  const [[tls, fingerprint], storage] = [selfSigned(), await startMinio(t)];
+  const [tls, fingerprint] = selfSigned();
+  const storage = await startMinio(t);
   const peer = await startMediaMtx(t, 'long-mediamtx', tls);
   const plain = await startMediaMtx(t, 'long-mediamtx-udp', { rtspTransports: ['udp'], hlsVariant: 'mpegts' });
   const shows = [

@@ -65,7 +65,8 @@ test('hls.js plays a running stream in under 0.9 s', async (t) => {
 });
 
 test("the first viewer of a browser's stream, who starts its transcoder, is as close as a later one", async () => {
-  const [starts, secondStarts] = [[], []];
+  const starts = [];
+  const secondStarts = [];
   while (starts.length < 12) {
     const stream = `first-${starts.length}`;
     const publisher = await publishPattern(fixture, stream);
@@ -81,7 +82,9 @@ test("the first viewer of a browser's stream, who starts its transcoder, is as c
 });
 
 async function startMediaMtx(t) {
-  const [rtmp, hls, file] = [await ports(), await ports(), `${scratchFolder()}/mediamtx.yml`];
+  const rtmp = await ports();
+  const hls = await ports();
+  const file = `${scratchFolder()}/mediamtx.yml`;
   const off = ['rtsp', 'webrtc', 'srt'].map((protocol) => `${protocol}: no`);
   const settings = [`rtmpAddress: 127.0.0.1:${rtmp}`, `hlsAddress: 127.0.0.1:${hls}`, 'hlsAlwaysRemux: yes'];
   fs.writeFileSync(file, [...off, ...settings, 'paths: { all_others: }'].join('\n'));
@@ -114,13 +117,15 @@ test('on a busy machine hls.js fares no worse than with MediaMTX', async (t) => 
     ),
     starts: all.map(({ startupMs, freezes, latencyMs }) => `${startupMs} ms, [${freezes}], ${latencyMs} ms behind`),
   });
-  const [ours, theirs] = [figuresOf(starts.headwater), figuresOf(starts.mediamtx)];
+  const ours = figuresOf(starts.headwater);
+  const theirs = figuresOf(starts.mediamtx);
   report('stock-busy', { headwater: ours, mediamtx: theirs });
   assert.ok(ours.frozenMs <= theirs.frozenMs && ours.latencyMs <= theirs.latencyMs);
 });
 
 test('with a ladder hls.js starts within 3 s on 500 kb/s, and climbs within 10 s once the link is free', async (t) => {
-  const [stream, file] = ['ladder/narrow', `${scratchFolder()}/720p.mp4`];
+  const stream = 'ladder/narrow';
+  const file = `${scratchFolder()}/720p.mp4`;
   const x264 = '-c:v libx264 -preset veryfast -tune zerolatency -g 60 -b:v 2400k -maxrate 2400k -bufsize 2400k';
   ffmpeg(`-f lavfi -i testsrc2=s=1280x720:r=30:d=10 -pix_fmt yuv420p ${x264} ${file}`);
   const encoder = publishFile('stock-ladder', fixture.node, stream, file);

@@ -16,7 +16,8 @@ function parseSection(paragraph) {
   const section = { heading: 'Top level', description: 'These keys come before the first section.', rows: [] };
   let comment = '';
   for (const line of paragraph.split('\n')) {
-    const [header, key] = [HEADER.exec(line), KEY.exec(line)];
+    const header = HEADER.exec(line);
+    const key = KEY.exec(line);
     if (header) Object.assign(section, { heading: code(header[1]), description: prose(comment) });
     else if (key) section.rows.push([code(key[1]), code(key[2]), prose(comment)]);
     else if (!line.startsWith('#')) throw new Error(`neither a comment, a section nor a key: ${line}`);

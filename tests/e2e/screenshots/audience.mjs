@@ -24,7 +24,8 @@ async function followPlaylist(base, headers, signal) {
 /** Lets viewers arrive over `seconds`, most of them in the middle. Returns a function that ends them. */
 export async function gatherAudience(browser, { origins, relays }, stream, seconds) {
   const ended = new AbortController();
-  const [pages, clients] = [[], []];
+  const pages = [];
+  const clients = [];
   for (let index = 0; index < CLIENTS; index += 1) {
     const country = COUNTRIES[index % COUNTRIES.length];
     const nodes = country === 'US' ? relays : origins;

@@ -38,7 +38,8 @@ function checker(document) {
   const close = (_, value) => (value?.properties ? { additionalProperties: false, ...value } : value);
   const components = JSON.parse(JSON.stringify(document.components), close);
   const ajv = new Ajv({ strict: false, validateFormats: false, allErrors: true });
-  const [succeeded, failures] = [new Set(), []];
+  const succeeded = new Set();
+  const failures = [];
   async function onResponse({ request, response, schemaPath }) {
     const { operationId, responses } = document.paths[schemaPath][request.method.toLowerCase()];
     if (response.ok) succeeded.add(operationId);

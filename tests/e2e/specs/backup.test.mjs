@@ -105,7 +105,8 @@ test('a backup takes over whenever the main encoder dies, without a discontinuit
 
 /** Forwards UDP between one client and `port`, except while `isDown`. */
 async function link(port) {
-  const [socket, made] = [dgram.createSocket('udp4'), { isDown: false }];
+  const socket = dgram.createSocket('udp4');
+  const made = { isDown: false };
   let client;
   socket.on('message', (data, from) => {
     if (from.port !== port) client = from.port;

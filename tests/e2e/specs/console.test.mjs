@@ -57,7 +57,8 @@ function publish(name, output, program = 'ffmpeg') {
 
 /** As OBS does: the server's path is the application, and the key is sent apart from it. */
 async function publishByRtmp(name) {
-  const [server, key] = [await ops.value('RTMP server'), await ops.value('Stream key')];
+  const server = await ops.value('RTMP server');
+  const key = await ops.value('Stream key');
   return publish(name, ['-rtmp_app', new URL(server).pathname.slice(1), '-rtmp_playpath', key, '-f', 'flv', server]);
 }
 

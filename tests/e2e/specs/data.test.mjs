@@ -19,7 +19,7 @@ const KLV = Buffer.concat([Buffer.from('060e2b34020b01010e01030101000000070305',
 const folder = scratchFolder();
 const running = [];
 const keep = (one) => running[running.push(one) - 1];
-let [origins, relay, other, camera] = [];
+let origins, relay, other, camera;
 
 before(async () => {
   other = keep(await startNode('data-target', { env: CAPTIONS }));
@@ -96,7 +96,8 @@ test('ID3 and KLV of an encoder reach HLS, and ffprobe finds them in the SRT out
     'pipe',
   );
   const bytes = fs.readFileSync(file);
-  const [began, { stdin }] = [Date.now(), encoder.child];
+  const began = Date.now();
+  const { stdin } = encoder.child;
   const timer = setInterval(
     () =>
       stdin.write(
@@ -121,7 +122,8 @@ test('ID3 and KLV of an encoder reach HLS, and ffprobe finds them in the SRT out
 test('a replay needs a token but takes no session, and an offset dates its angle', async (t) => {
   const HEADWATER_ANGLES = '[{streams=["paid/a","paid/b"],offsets=["0s","9s"],encoder_clock=false}]';
   const node = await startNode('data-paid', { env: { ...KEYS, HEADWATER_ANGLES } });
-  const [publisher, viewer] = [sign({ publish: ['paid/*'] }), sign({ sub: 'ann', play: ['paid/*'], max_sessions: 1 })];
+  const publisher = sign({ publish: ['paid/*'] });
+  const viewer = sign({ sub: 'ann', play: ['paid/*'], max_sessions: 1 });
   const cameras = ['a', 'b'].map((name) => publishCamera(node, `paid/${name}?token=${publisher}`));
   t.after(() => Promise.all([node, ...cameras].map((one) => one.kill())));
   const videoOf = (name, entry) =>

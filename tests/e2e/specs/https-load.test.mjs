@@ -36,7 +36,8 @@ test('a refusal arrives with its status although the request has a body that com
 
 test('wrong certificates, a plain port and HTTP/1.1 are refused with a remedy', async () => {
   await assert.rejects(loadtest(node, `view ${players} --http 2`), /no TLS connection.*SSL_CERT_FILE/);
-  const [plain, missing] = [players.replace(address, new URL(node.url).host), { SSL_CERT_FILE: '/no/such.pem' }];
+  const plain = players.replace(address, new URL(node.url).host);
+  const missing = { SSL_CERT_FILE: '/no/such.pem' };
   await assert.rejects(loadtest(node, `view ${plain} --http 2`, trusted), /the port for plain HTTP/);
   await assert.rejects(loadtest(node, `view ${players} --http 2`, missing), /cannot read the trusted.*such\.pem/s);
   await assert.rejects(loadtest(node, `view ${players} --http 1`, trusted), /can use https:\/\/, with --http 2/);

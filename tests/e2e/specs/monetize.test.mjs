@@ -243,7 +243,8 @@ test('ads have audio in a browser that wants a gesture for each element, and pla
   const logs = await Promise.all(
     ['', 'HTMLMediaElement.prototype.load = () => {}'].map(async (script, at) => {
       const url = `${players.url}/site?${new URLSearchParams({ html })}`;
-      const [page, log] = [await open(browser, `ads-gesture-${at}`, url, { before: script }), []];
+      const page = await open(browser, `ads-gesture-${at}`, url, { before: script });
+      const log = [];
       page.on('console', (message) => log.push(message.text()));
       await page.click('button');
       await until('the gesture is over', () => log.includes('idle audible'));
@@ -296,13 +297,11 @@ test('a preview ends on time by WebRTC and by HTTP, and goes on after payment', 
   t.after(() => encoder.kill());
   await node.live('paid/show');
   const pay = (viewer, secret) => {
-    const [time, body] = [
-      Math.floor(Date.now() / 1000),
-      JSON.stringify({
-        type: 'checkout.session.completed',
-        data: { object: { client_reference_id: viewer, payment_status: 'paid' } },
-      }),
-    ];
+    const time = Math.floor(Date.now() / 1000);
+    const body = JSON.stringify({
+      type: 'checkout.session.completed',
+      data: { object: { client_reference_id: viewer, payment_status: 'paid' } },
+    });
     return fetch(`${shop}/stripe`, {
       method: 'POST',
       body,

@@ -19,7 +19,7 @@ const KEY_TYPES = {
 
 const port = await ports();
 const issuer = `http://127.0.0.1:${port}`;
-let [server, endpoints, node, encoder] = [];
+let server, endpoints, node, encoder;
 /** What the provider adds to its next token. */
 let extraClaims;
 
@@ -153,7 +153,9 @@ test('a restricting claim of another type refuses the token', async () => {
 });
 
 test('a new key works beside the old one, and a retired key stops working', async () => {
-  const [first, second, third] = [newKey(), newKey(), newKey('ES256')];
+  const first = newKey();
+  const second = newKey();
+  const third = newKey('ES256');
   const tokens = [await rotateTo(first), await rotateTo(second, first)];
   assert.deepEqual(await Promise.all(tokens.map(play)), [200, 200]);
   tokens.push(await rotateTo(third, second));
@@ -162,13 +164,15 @@ test('a new key works beside the old one, and a retired key stops working', asyn
 });
 
 test('while the provider is down, known keys work, and a new one does when it is back', async () => {
-  const [known, unknown] = [newKey('EdDSA'), newKey('EdDSA')];
+  const known = newKey('EdDSA');
+  const unknown = newKey('EdDSA');
   await startProvider(unknown);
   const later = await issue();
   const earlier = await rotateTo(known);
   await stopProvider();
   const failures = () => node.program.log(Infinity).split('cannot fetch [auth] jwks').length;
-  const [failedBefore, statuses] = [failures(), new Set()];
+  const failedBefore = failures();
+  const statuses = new Set();
   await until('the node has tried to fetch the keys', async () => {
     statuses.add(await play(later));
     return failures() > failedBefore;

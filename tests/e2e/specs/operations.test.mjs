@@ -21,10 +21,11 @@ const hook = http.createServer(async (request, response) => {
   events.push(JSON.parse((await request.toArray()).join('')));
   response.end();
 });
-let [browser, players, receiver, origin, relay, settings] = [];
+let browser, players, receiver, origin, relay, settings;
 
 before(async () => {
-  const [otlp, hookPort] = [await ports(), await ports()];
+  const otlp = await ports();
+  const hookPort = await ports();
   hook.listen(hookPort, '127.0.0.1');
   receiver = new Program('operations-otlp', 'python3', [path.join(import.meta.dirname, '../lib/otlp.py'), otlp], {
     PYTHONPATH: OTLP,
@@ -32,7 +33,8 @@ before(async () => {
   settings = `[telemetry]\notlp = "http://127.0.0.1:${otlp}"\nheaders = ["api-key: 7"]\ninterval = "2s"
 [[webhooks]]\nurl = "http://127.0.0.1:${hookPort}"\nevents = ["publisher.unhealthy"]\n[cluster]\nrelay_secret = "a-secret-for-relays"\n`;
   fs.writeFileSync(CONFIG, settings);
-  [browser, players] = [await launch({ fullScale: true }), await servePlayers()];
+  browser = await launch({ fullScale: true });
+  players = await servePlayers();
   origin = await startNode('operations-origin', {
     args: ['-c', CONFIG, '--name', 'origin', '--region', 'eu'],
     everywhere: ['http'],

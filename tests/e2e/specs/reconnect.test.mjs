@@ -102,7 +102,8 @@ test("LL-HLS players keep playing, and new ones start, after the publisher's lin
       return { listed, all: listed + gone, at: Date.parse(date) };
     });
   };
-  const [before, connected] = [await discontinuities(), await reconnectCounts(early)];
+  const before = await discontinuities();
+  const connected = await reconnectCounts(early);
   // HTTP is down too: a publisher that still reaches the node by HTTP starts a new session.
   await publisher.route('**', (route) => route.abort());
   const link = deadLink();

@@ -78,7 +78,8 @@ const problemOf = (node, stream) =>
   });
 
 test('HLS in its usual forms, and MPEG-TS and FLV by HTTP, arrive frame for frame', async (t) => {
-  const [first, hls] = ['-map 0:v -map 0:a:0 -c copy', '-f hls -hls_time 1 -hls_playlist_type vod'];
+  const first = '-map 0:v -map 0:a:0 -c copy';
+  const hls = '-f hls -hls_time 1 -hls_playlist_type vod';
   fs.writeFileSync(`${folder}/key`, 'sixteen byte key');
   fs.writeFileSync(`${folder}/key.txt`, `../key\n${folder}/key\n`);
   const languages = 'v:0,agroup:a#a:0,agroup:a,language:en,default:yes#a:1,agroup:a,language:de';
@@ -132,7 +133,9 @@ const untilSource = (node, stream, state, problem) =>
 async function serveLive(t, faults) {
   ffmpeg(`-stream_loop 29 -i ${SHOW} -map 0:v -c copy -f segment -segment_time 1 ${folder}/video-%d.ts
     -map 0:a:0 -c copy -f segment -segment_time 1 ${folder}/audio-%d.ts`);
-  const [began, key, newest] = [Date.now(), Buffer.alloc(16), {}];
+  const began = Date.now();
+  const key = Buffer.alloc(16);
+  const newest = {};
   const listed = (track, number) =>
     `${track === 'video' ? `#EXT-X-KEY:METHOD=AES-128,URI="key-${number}",IV=0x${key.toString('hex')}\n` : ''}#EXTINF:1,\n${track}-${number}.ts\n`;
   const server = await serve(({ url }) => {
@@ -141,7 +144,8 @@ async function serveLive(t, faults) {
     if (faults[name]?.test(file)) return { status: 404 };
     if (file.startsWith('key')) return { body: key };
     if (file.endsWith('.ts')) {
-      const [bytes, cipher] = [fs.readFileSync(`${folder}/${file}`), createCipheriv('aes-128-cbc', key, key)];
+      const bytes = fs.readFileSync(`${folder}/${file}`);
+      const cipher = createCipheriv('aes-128-cbc', key, key);
       return { body: file.startsWith('audio') ? bytes : Buffer.concat([cipher.update(bytes), cipher.final()]) };
     }
     if (file === 'index') {
@@ -244,7 +248,9 @@ test('a WHIP server that dies is noticed and pushed to again, and a wrong path i
 });
 
 test('SRT is pulled as a caller and as a listener, with its languages, and a wrong passphrase is named', async (t) => {
-  const [called, calling, other] = [await ports(), await ports(), await ports()];
+  const called = await ports();
+  const calling = await ports();
+  const other = await ports();
   const send = (name, url) => startFfmpeg(t, name, `-re -stream_loop 9 -i ${SHOW} -map 0 -c copy -f mpegts ${url}`);
   send('listener', `srt://127.0.0.1:${called}?mode=listener&${PASSPHRASE}&pbkeylen=32`);
   send('other', `srt://127.0.0.1:${other}?mode=listener&${PASSPHRASE}`);
@@ -268,7 +274,8 @@ test('SRT is pulled as a caller and as a listener, with its languages, and a wro
 });
 
 test('targets get every frame, and one by RTMP gets silence for a stream without audio', async (t) => {
-  const [rtmp, srt] = [`rtmp://127.0.0.1:${await ports()}/live/key`, `srt://127.0.0.1:${await ports()}?${PASSPHRASE}`];
+  const rtmp = `rtmp://127.0.0.1:${await ports()}/live/key`;
+  const srt = `srt://127.0.0.1:${await ports()}?${PASSPHRASE}`;
   const targets = [
     startFfmpeg(t, 'rtmp-target', `-listen 1 -i ${rtmp} -t 4 -c copy ${folder}/rtmp.mkv`),
     startFfmpeg(t, 'srt-target', `-i ${srt}&mode=listener -t 4 -c copy ${folder}/srt.mkv`),

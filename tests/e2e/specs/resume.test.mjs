@@ -24,7 +24,8 @@ test('a download is resumed after others from its address, and after a restart',
   }
   const restOf = ({ body }) => ({ status: 206, body: body.subarray(9) });
 
-  const [once, twice] = [await get('once'), await get('twice')];
+  const once = await get('once');
+  const twice = await get('twice');
   await until('it has grown', async () => (await get('twice')).body.length > twice.body.length);
   assert.deepEqual(await get('once', 'bytes=9-'), restOf(once));
   const refused = await get('twice', 'bytes=9-');

@@ -80,10 +80,8 @@ test('bidders at two relays bid, and they and the webhook are told the results',
   await clerk.hammer('1');
   await clerk.must('POST', 'lots/1/reopen');
   await until('a second of the lot is recorded', async () => {
-    const [{ opens_at: opened }, { recordings }] = [
-      await clerk.must('GET', 'lots/1'),
-      await origin.api('/api/v1/recordings'),
-    ];
+    const { opens_at: opened } = await clerk.must('GET', 'lots/1');
+    const { recordings } = await origin.api('/api/v1/recordings');
     return Date.parse(recordings[0].end) > Math.max(opened, Date.parse(recordings[0].start)) + 1_000;
   });
   await clerk.hammer('1');
@@ -153,7 +151,8 @@ const sha256 = (value) => createHash('sha256').update(canonical(value)).digest('
 
 test('the log and the receipts verify, by our command and by Node’s own cryptography', async () => {
   const keys = await (await fetch(`${far.url}/rooms/-/keys`)).json();
-  const [forBidders, forClerk] = [(await bob.read('log')).text, await clerk.must('GET', 'log?private=1')];
+  const forBidders = (await bob.read('log')).text;
+  const forClerk = await clerk.must('GET', 'log?private=1');
   assert.equal(verify(forBidders, { receipts, keys }).match(/signature is right/g).length, 3);
   assert.match(verify(forClerk), /follows the rules: 3 lots/);
   assert.throws(() => verify(forBidders, { receipts: { ...receipts[2], amount: 30_000 }, keys }), /`amount` differs/);
@@ -189,7 +188,8 @@ test('the results keep their links while the recordings’ storage fails', async
   await until('all is uploaded', () => origin.program.log(Infinity).includes('a recording is finished'));
   await publisher.kill();
   const link = async () => (await clerk.must('GET', 'lots/1')).clip;
-  const [working, folder] = [await link(), path.join(storage, STREAM)];
+  const working = await link();
+  const folder = path.join(storage, STREAM);
   fs.renameSync(folder, `${folder}-away`);
   // A link to itself cannot be listed.
   fs.symlinkSync(folder, folder);

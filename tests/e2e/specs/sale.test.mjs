@@ -19,7 +19,8 @@ const SECRET = 'a-secret-that-only-this-test-uses-0123456789';
 const KEY_FILE = path.join(OUT, 'sale-signing.key');
 const PHONE = { viewport: SIZES.phone, hasTouch: true };
 const CORRECTED_TITLE = 'Walnut desk <b>à gradin</b>';
-const [ANN, BEN] = ['12', '34'];
+const ANN = '12';
+const BEN = '34';
 const NAMES = { [ANN]: 'Ann Example', [BEN]: 'Ben Müller' };
 
 let browser, origins, relay;
@@ -451,7 +452,8 @@ step('after a reload each bidder has the lots won, and receipts with which the l
     assert.deepEqual(await page.locator('#won b').allTextContents(), won);
 
     const receipts = await bidder.download('Download receipts');
-    const [log, keys] = [await bidder.download('Download log'), await bidder.download('Download keys')];
+    const log = await bidder.download('Download log');
+    const keys = await bidder.download('Download keys');
     assert.equal(JSON.parse(fs.readFileSync(receipts, 'utf8')).length, bidder.accepted);
     run('room', 'verify', log, '--receipt', receipts, '--keys', keys);
   }

@@ -7,7 +7,8 @@ import { servePlayers } from '../lib/players.mjs';
 import { SIZES, checkScreen } from '../lib/screens.mjs';
 import { until } from '../lib/wait.mjs';
 
-const [allowed, other] = [await servePlayers(), await servePlayers()];
+const allowed = await servePlayers();
+const other = await servePlayers();
 const fixture = useFixture('screens', {
   fullScale: true,
   command: 'demo',

@@ -162,7 +162,8 @@ test('the command line changes single keys, and exports a valid file', () => {
 test('it is all there after every node was killed, also before there is a quorum', async () => {
   const stored = await api('GET settings/pull');
   await Promise.all([...origins, relay].map(({ program }) => program.kill()));
-  const [since, first] = [Date.now(), origins[1].restart()];
+  const since = Date.now();
+  const first = origins[1].restart();
   const alone = await until('one origin answers', () => call(origins[1], admin, 'GET settings/pull'));
   assert.deepEqual(alone.json, stored);
   const [refused, { unreachable }] = await Promise.all([
@@ -214,7 +215,8 @@ test('entries that are turned off keep their secrets and their recordings', asyn
 
 test('the last origin keeps its camera while it drains', async () => {
   const publishedSince = async () => (await api('GET streams/cam/gate')).publisher.since;
-  const [since, drain] = [await publishedSince(), `cluster/nodes/id:${(await api('GET cluster')).this}/drain`];
+  const since = await publishedSince();
+  const drain = `cluster/nodes/id:${(await api('GET cluster')).this}/drain`;
   await api(`PUT ${drain}`);
   const drainedAt = Date.now();
   await until('it is still recorded', async () => Date.parse((await recordings())[0].end) > drainedAt + 1000);
@@ -239,7 +241,8 @@ test('a change that hides recordings says so, and they return when it is undone'
 });
 
 test('deleting its entry finishes a recording', async () => {
-  const [entry, [{ id }]] = [await api('GET settings/record/gate'), await recordings()];
+  const entry = await api('GET settings/record/gate');
+  const [{ id }] = await recordings();
   await api('DELETE settings/record/gate');
   await uploaded(id);
   await api('PUT settings/record/gate', { ...entry, automatic: false });

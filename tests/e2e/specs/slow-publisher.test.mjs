@@ -67,7 +67,8 @@ test('the late audio does not keep a player behind, also one whose token has a s
     pages.push(page);
   }
   // For this player the node is full.
-  const [refused, full] = [pages.pop(), { status: 503, headers: { 'access-control-allow-origin': '*' } }];
+  const refused = pages.pop();
+  const full = { status: 503, headers: { 'access-control-allow-origin': '*' } };
   await refused.route(/\/whep\/slow\/show\?/, (route) => route.fulfill(full));
   // The link carries half of the stream, and then all that has piled up.
   while ((link.delayMs += 50) < 2500) await sleep(100);

@@ -36,11 +36,9 @@ const sourceOf = async (node, stream) => (await node.api('/api/v1/sources')).sou
 
 test('streams are pulled and pushed by every protocol, and failures name their cause without a secret', async (t) => {
   const { far, camera } = fixture;
-  const [srt, rtmp, unused] = [
-    `srt://127.0.0.1:${far.ports.srt}?streamid=`,
-    `rtmp://127.0.0.1:${far.ports.rtmp}`,
-    await ports(),
-  ];
+  const srt = `srt://127.0.0.1:${far.ports.srt}?streamid=`;
+  const rtmp = `rtmp://127.0.0.1:${far.ports.rtmp}`;
+  const unused = await ports();
   const served = `rtmp://127.0.0.1:${await ports()}/live/show`;
   const pulls = {
     rtsp: `rtsp://admin:s3%23cret@${camera}`,

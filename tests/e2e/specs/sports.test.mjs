@@ -91,7 +91,8 @@ async function checkTicks(t, camera, poster, viewers) {
   const pages = {};
   for (const [place, { url }, protocol] of viewers)
     pages[`${place}-${protocol}`] = await watch(t, `${url}/data/one`, `protocol="${protocol}" servers="${url}"`);
-  const [zero, first] = [await dateOfZero(fixture.node, 'data/one', camera), soon(camera) + 1000];
+  const zero = await dateOfZero(fixture.node, 'data/one', camera);
+  const first = soon(camera) + 1000;
   const times = Array.from({ length: 200 }, (_, at) => first + at * FRAME_MS);
   const tick = (time) => post(poster, 'data/one', 'events', { track: 'tick', data: time, at: zero + time - HALF_MS });
   for (let at = 0; at < times.length; at += 20)
@@ -138,7 +139,8 @@ test('200 events fire once and with their frames, at the origin and behind two r
 });
 
 test('a rendition has the events, and the captions of the video', async (t) => {
-  const [{ node }, file] = [fixture, `${scratchFolder()}/rung.mp4`];
+  const { node } = fixture;
+  const file = `${scratchFolder()}/rung.mp4`;
   await publish(t, 'ladder/one');
   await post(node, 'ladder/one', 'events', { track: 'odds', data: 'five-to-one', state: true });
   const route = await segmentWith(node, 'ladder/one', ['five-to-one'], { track: 'video-144p' });
@@ -201,7 +203,8 @@ async function playStock([name, url, language]) {
 }
 
 test('players show both kinds of captions on time and report events, live and in a clip', async (t) => {
-  const [{ node, browser }, stream] = [fixture, 'live/text'];
+  const { node, browser } = fixture;
+  const stream = 'live/text';
   const [site, camera] = await Promise.all([servePlayers(), publish(t, stream)]);
   t.after(site.stop);
   const open = async ([name, route, language]) => {
@@ -215,7 +218,8 @@ test('players show both kinds of captions on time and report events, live and in
   };
   /** Each begins with a line of CC1, and ends in the next segment. */
   const speak = async () => {
-    const [zero, first] = [await dateOfZero(node, stream, camera), soon(camera, GOP_MS) + GOP_MS / 2];
+    const zero = await dateOfZero(node, stream, camera);
+    const first = soon(camera, GOP_MS) + GOP_MS / 2;
     const times = [first, first + GOP_MS, first + 2 * GOP_MS];
     for (const time of times) {
       await post(node, stream, 'captions', {
@@ -260,7 +264,8 @@ test('players show both kinds of captions on time and report events, live and in
     return times;
   };
   const both = (name, route) => ['de', 'en'].map((language) => [name, route, language]);
-  const [hls, dash] = [`/hls/${stream}/index.m3u8`, `/dash/${stream}/manifest.mpd`];
+  const hls = `/hls/${stream}/index.m3u8`;
+  const dash = `/dash/${stream}/manifest.mpd`;
   const times = await round(
     [
       ['webrtc', `/${stream}`, 'en'],
@@ -309,7 +314,9 @@ test('players show both kinds of captions on time and report events, live and in
 
 /** Runs in the page: how long the change takes, and how far the two videos are apart then and afterwards. */
 async function changeAngle(angle) {
-  const [{ player, drawn }, began, apart] = [window, performance.now(), []];
+  const { player, drawn } = window;
+  const began = performance.now();
+  const apart = [];
   const changed = new Promise((resolve, reject) => {
     player.addEventListener('angle', ({ detail }) => resolve(detail.video));
     player.addEventListener('error', ({ detail }) => reject(new Error(detail.reason)));
@@ -324,7 +331,8 @@ async function changeAngle(angle) {
 
 /** Runs in the page: how long a replay takes to move, and where it starts. */
 async function startReplay(options) {
-  const [{ player, drawn }, began] = [window, performance.now()];
+  const { player, drawn } = window;
+  const began = performance.now();
   if (!(await player.replay(options))) throw new Error(window.log.at(-1).reason);
   const { video } = window.log.findLast(({ type }) => type === 'replay').replay;
   // A video may play for a few milliseconds before it has a frame to draw.
@@ -357,7 +365,8 @@ test('a viewer changes to a slower encoder’s angle, and replays from either wi
     await untilElement(page, 'player', 'it has its latency', ({ stats }) => stats.latencyMs > 1150);
     const time = soon(goal);
     await post(node, 'match/main', 'events', { track: 'goal', data: time, at: main.start + time });
-    const [changes, replays] = [[], []];
+    const changes = [];
+    const replays = [];
     while (changes.length < (STRICT ? 20 : 3)) changes.push(await page.evaluate(changeAngle, 'goal'));
     assertWithin(
       `angle-${protocol}`,

@@ -264,7 +264,8 @@ test('the class sends a page’s own tracks in layers, and leaves them running',
   await until('both layers arrive', async () => (await node.api('/api/v1/streams/own')).tracks.length === 2);
   const ends = await page.evaluate(async () => {
     const { publisher, stream } = window.own;
-    const [session, track] = [publisher.location, stream.getVideoTracks()[0].clone()];
+    const session = publisher.location;
+    const track = stream.getVideoTracks()[0].clone();
     await publisher.replaceTrack(track);
     const isSameSession = publisher.location === session;
     publisher.stop();
@@ -310,7 +311,9 @@ test('the stage example brings a guest beside the host', async (t) => {
       () => page.locator(`#${seat} headwater-player`).evaluate(({ state }) => state === 'playing'),
       40_000,
     );
-  const [host, guest, audience] = [await visit('host'), await visit('guest'), await visit('audience')];
+  const host = await visit('host');
+  const guest = await visit('guest');
+  const audience = await visit('audience');
   for (const page of [host, guest])
     await page
       .locator('headwater-publisher')

@@ -10,7 +10,8 @@ import { ffmpeg, scratchFolder } from '../lib/services.mjs';
 import { rareH264, rareH265 } from '../lib/slices.mjs';
 
 const PACKAGER = `${ROOT}/tests/e2e/node_modules/shaka-packager/bin/packager-linux-${process.arch}`;
-const [KEY_ID, KEY] = ['00112233445566778899aabbccddeeff', '0f0e0d0c0b0a09080706050403020100'];
+const KEY_ID = '00112233445566778899aabbccddeeff';
+const KEY = '0f0e0d0c0b0a09080706050403020100';
 const SCHEMES = ['cbcs', 'cenc'];
 const folder = scratchFolder();
 

@@ -101,7 +101,8 @@ test('the manifest has the PlayReady object of the playlist as mspr:pro', async 
 /** Runs in the page. With `sinf`, elements announce their keys as Safari's do. */
 function imitateModule({ system, message, sinf, lacksMediaSource }) {
   const seen = { requests: [], licences: [] };
-  const [text, bytes] = [(data) => new TextDecoder().decode(data), (data) => new TextEncoder().encode(data).buffer];
+  const text = (data) => new TextDecoder().decode(data);
+  const bytes = (data) => new TextEncoder().encode(data).buffer;
   class Session extends EventTarget {
     async generateRequest(type, data) {
       seen.requests.push(type === 'skd' ? text(data) : type);
@@ -206,7 +207,8 @@ for (const [name, stream, lacksMediaSource, answer, id, request] of [
   ['natively if keys rotate', 'rotating', false, JSON.stringify({ ckc: btoa('\0key') }), 'native/7', 'skd://native/7'],
 ]) {
   test(`FairPlay gets its licence by the content id, ${name}`, async (t) => {
-    const [file, at] = [fixture[stream], fixture[stream].indexOf('sinf') - 4];
+    const file = fixture[stream];
+    const at = fixture[stream].indexOf('sinf') - 4;
     const sinf = file.toString('base64', at + 8, at + file.readUInt32BE(at));
     const module = { system: 'com.apple.fps', message: Buffer.from('spc'), sinf, lacksMediaSource };
     const seen = await exchange(t, module, answer, { stream });
