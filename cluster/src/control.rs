@@ -8,15 +8,15 @@ pub(crate) mod messages;
 /// Fuzz entry point: decodes `bytes` as every message that the cluster port accepts.
 #[doc(hidden)]
 pub fn read_as_everything(bytes: &[u8]) {
-    use crate::transport::{hello::Hello, raft_client, wire::decode};
+    use crate::transport::{hello::Hello, raft_messages, wire::decode};
     let _ = decode::<Hello>(bytes);
     let _ = decode::<messages::Request>(bytes);
     let _ = decode::<messages::Response>(bytes);
     crate::feed::read_as_everything(bytes);
     let _ = decode::<messages::JoinRequest>(bytes);
     let _ = decode::<messages::JoinResponse>(bytes);
-    let _ = decode::<raft_client::RaftRequest>(bytes);
-    let _ = decode::<raft_client::RaftResponse>(bytes);
+    let _ = decode::<raft_messages::RaftRequest>(bytes);
+    let _ = decode::<raft_messages::RaftResponse>(bytes);
     let _ = crate::identity::Request::read(bytes);
     let _ = crate::identity::CertificateInfo::read(&bytes.into());
     if let Ok(text) = std::str::from_utf8(bytes) {

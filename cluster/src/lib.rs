@@ -32,5 +32,6 @@ pub use metric_help::METRICS;
 pub mod simulated {
     pub use crate::store::checksum::unseal_value;
     pub use crate::store::journal::{Done, Journal, MetaKey, Pending, Recovered, Write};
-    pub use crate::transport::raft_server::install;
+    pub use crate::transport::raft_messages::{AppendResponse, Candidacy};
+    pub use crate::transport::raft_server::{install, vote};
 }

@@ -7,5 +7,6 @@
 pub(crate) mod hello;
 pub(crate) mod link;
 pub(crate) mod raft_client;
+pub(crate) mod raft_messages;
 pub(crate) mod raft_server;
 pub(crate) mod wire;

@@ -23,8 +23,7 @@ describe_api() {
   local raw=$CARGO_TARGET_DIR/doc-json
   rm -rf "$1" "$raw" "$CARGO_TARGET_DIR"/doc/headwater*.json
   RUSTDOC=$ROOT/tests/api/rustdoc cargo doc --locked --workspace --lib --no-deps \
-    --exclude headwater-tests --exclude headwater-simulation --exclude headwater-features \
-    --exclude base2histogram || return
+    --exclude headwater-tests --exclude headwater-simulation --exclude headwater-features || return
   mkdir "$raw" && mv "$CARGO_TARGET_DIR"/doc/headwater*.json "$raw" && node "$ROOT/tests/api/join.mjs" "$raw" "$1"
 }
 

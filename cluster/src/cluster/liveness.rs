@@ -112,7 +112,7 @@ fn is_alone(cluster: &Inner) -> bool {
         && cluster.voters().into_iter().eq([me])
 }
 
-/// Enables or disables Raft's tick, which drives heartbeats and election timeouts.
+/// Starts or stops the timer of the leader's heartbeats.
 fn set_raft_tick(cluster: &Inner, enabled: bool) {
     if let Some(raft) = cluster.raft() {
         raft.runtime_config().tick(enabled);

@@ -8,41 +8,16 @@ use bytes::Bytes;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
-use serde::{Deserialize, Serialize};
 
 use super::link::{Link, Links, RequestError};
+use super::raft_messages::{RaftRequest, RaftResponse};
 use super::wire::{self, RAFT_MAX, SNAPSHOT_MAX, WireError};
 use crate::endpoint::Alpn;
 use crate::id::NodeId;
 use crate::raft::{PeerAddress, Snapshot, SnapshotData, SnapshotMeta, TypeConfig, Vote};
-
-/// A Raft RPC.
-#[derive(Serialize, Deserialize)]
-pub(crate) enum RaftRequest {
-    Append(AppendEntriesRequest<TypeConfig>),
-    Vote(VoteRequest<TypeConfig>),
-    PreVote(VoteRequest<TypeConfig>),
-    TransferLeader(TransferLeaderRequest<TypeConfig>),
-    /// `length` bytes of snapshot data follow on the stream.
-    Snapshot {
-        vote: Vote,
-        meta: SnapshotMeta,
-        length: u64,
-    },
-}
-
-/// The response to a [`RaftRequest`]. `Failed` says why the peer's Raft has stopped.
-#[derive(Serialize, Deserialize)]
-pub(crate) enum RaftResponse {
-    Append(AppendEntriesResponse<TypeConfig>),
-    Vote(VoteResponse<TypeConfig>),
-    TransferLeader(TransferLeaderResponse<TypeConfig>),
-    Snapshot(SnapshotResponse<TypeConfig>),
-    Failed(String),
-}
 
 /// QUIC stream priorities; higher is sent first.
 const HEARTBEAT_PRIORITY: i32 = 20;
@@ -119,13 +94,16 @@ impl RaftNetworkV2<TypeConfig> for RaftPeer {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         let (priority, within) = match self.is_heartbeat {
             true => (HEARTBEAT_PRIORITY, option.hard_ttl()),
             false => (LOG_PRIORITY, option.hard_ttl().max(APPEND_TIMEOUT)),
         };
+        let (previous, last) = (rpc.prev_log_id, rpc.last_log_id());
         match self.request(&RaftRequest::Append(rpc), priority, within).await? {
-            RaftResponse::Append(response) => Ok(response),
+            RaftResponse::Append(response) => {
+                response.into_result(previous, last).ok_or_else(unexpected)
+            }
             _ => Err(unexpected()),
         }
     }
@@ -135,7 +113,7 @@ impl RaftNetworkV2<TypeConfig> for RaftPeer {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let request = RaftRequest::Vote(rpc);
+        let request = RaftRequest::Vote(rpc.into());
         match self.request(&request, HEARTBEAT_PRIORITY, option.hard_ttl()).await? {
             RaftResponse::Vote(response) => Ok(response),
             _ => Err(unexpected()),
@@ -147,7 +125,7 @@ impl RaftNetworkV2<TypeConfig> for RaftPeer {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let request = RaftRequest::PreVote(rpc);
+        let request = RaftRequest::PreVote(rpc.into());
         match self.request(&request, HEARTBEAT_PRIORITY, option.hard_ttl()).await? {
             RaftResponse::Vote(response) => Ok(response),
             _ => Err(unexpected()),

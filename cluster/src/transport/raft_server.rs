@@ -6,13 +6,13 @@
 use std::sync::Arc;
 
 use openraft::Raft;
-use openraft::errors::Fatal;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse};
+use openraft::errors::{Fatal, RaftError};
+use openraft::raft::{SnapshotResponse, VoteResponse};
 use openraft::storage::RaftStateMachine;
 use tokio::sync::{Semaphore, mpsc};
 
 use super::hello::Registry;
-use super::raft_client::{RaftRequest, RaftResponse};
+use super::raft_messages::{Candidacy, RaftRequest, RaftResponse};
 use super::wire::{self, RAFT_MAX, SNAPSHOT_MAX, WireError};
 use crate::endpoint::Inbound;
 use crate::id::NodeId;
@@ -68,11 +68,14 @@ where
         self.check(&request)?;
         let response = match request {
             RaftRequest::Append(request) => {
-                self.raft.append_entries(request).await.map(RaftResponse::Append)
+                let appended = self.raft.append_entries(request).await;
+                appended.map(|result| RaftResponse::Append(result.into()))
             }
-            RaftRequest::Vote(request) => self.raft.vote(request).await.map(RaftResponse::Vote),
-            RaftRequest::PreVote(request) => {
-                self.raft.pre_vote(request).await.map(RaftResponse::Vote)
+            RaftRequest::Vote(candidacy) => {
+                vote(&self.raft, candidacy).await.map(RaftResponse::Vote)
+            }
+            RaftRequest::PreVote(candidacy) => {
+                self.raft.pre_vote(candidacy.for_pre_vote()).await.map(RaftResponse::Vote)
             }
             RaftRequest::TransferLeader(request) => {
                 let done = self.raft.handle_transfer_leader(request).await;
@@ -113,10 +116,22 @@ where
     }
 }
 
-/// Installs a leader's snapshot, unless the log already covers it. That happens when entries arrive
-/// but their acknowledgement is lost: the leader considers this node behind and purges those
-/// entries. openraft would rewind the log to the snapshot's end, which trips one of its debug
-/// assertions.
+/// Grants or refuses this node's vote.
+#[doc(hidden)]
+pub async fn vote<SM>(
+    raft: &Raft<TypeConfig, SM>,
+    candidacy: Candidacy,
+) -> Result<VoteResponse<TypeConfig>, RaftError<TypeConfig>>
+where
+    SM: RaftStateMachine<TypeConfig, SnapshotData = SnapshotData>,
+{
+    let own = raft.with_raft_state(|state| *state.vote_ref()).await?;
+    raft.vote(candidacy.for_voter(own)).await
+}
+
+/// Installs a leader's snapshot, and counts it if the log already covers it. That happens when
+/// entries arrive but their acknowledgement is lost: the leader considers this node behind and
+/// purges those entries.
 #[doc(hidden)]
 pub async fn install<SM>(
     raft: &Raft<TypeConfig, SM>,
@@ -127,23 +142,12 @@ where
     SM: RaftStateMachine<TypeConfig, SnapshotData = SnapshotData>,
 {
     let covered = snapshot.meta.last_log_id;
-    let has_it = raft.with_raft_state(move |state| {
+    let is_superfluous = raft.with_raft_state(move |state| {
         let kept = covered.and_then(|covered| state.log_ids.get(covered.index));
         *state.vote_ref() == vote && kept.is_some() && kept == covered
     });
-    if has_it.await? {
-        // Only durable entries may be acknowledged, and these may not be synced yet. Raft answers
-        // even an empty append only once all earlier entries are durable.
-        let nothing = AppendEntriesRequest {
-            vote,
-            prev_log_id: covered,
-            leader_commit: None,
-            entries: Vec::new(),
-        };
-        if let Ok(AppendEntriesResponse::Success) = raft.append_entries(nothing).await {
-            metrics::counter!("headwater_cluster_snapshots_superfluous_total").increment(1);
-            return Ok(SnapshotResponse::new(vote));
-        }
+    if is_superfluous.await? {
+        metrics::counter!("headwater_cluster_snapshots_superfluous_total").increment(1);
     }
     raft.install_full_snapshot(vote, snapshot).await
 }

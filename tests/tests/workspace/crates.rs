@@ -7,7 +7,7 @@ use crate::{read_toml, root};
 
 /// The folders of the crates, from the bottom up. A crate depends only on those in earlier layers.
 const LAYERS: &[&[&str]] = &[
-    &["media", "origin/base/tls", "cluster/histogram"],
+    &["media", "origin/base/tls"],
     &["sfu", "relay", "cluster", "origin/base/access"],
     &["origin/base/live"],
     &[

@@ -13,7 +13,7 @@ use crate::identity::{
     Credentials, PendingKey, Refusal, Request as CertificateRequest, Subject, VALIDITY,
 };
 use crate::transport::hello::Hello;
-use crate::transport::raft_client::RaftRequest;
+use crate::transport::raft_messages::{AppendResponse, RaftRequest, RaftResponse};
 use crate::transport::wire;
 
 /// A misbehaving member: it has a valid certificate, but sends arbitrary data.
@@ -145,7 +145,7 @@ async fn a_forged_node_id_is_refused_in_hello_vote_and_command() {
         entries: vec![],
         leader_commit: None,
     };
-    for request in [RaftRequest::Vote(campaign), RaftRequest::Append(append)] {
+    for request in [RaftRequest::Vote(campaign.into()), RaftRequest::Append(append)] {
         let connection = rogue.send_hello(&nodes, Alpn::Raft).await;
         let bytes = framed(&postcard::to_stdvec(&request).unwrap());
         assert_eq!(send_raw(&connection, &bytes).await, Some(Refusal::ForgedNodeId));
@@ -227,8 +227,8 @@ async fn replayed_requests_do_no_harm() {
         send.write_all(&bytes).await.unwrap();
         send.finish().unwrap();
         let answer = wire::read(&mut receive, wire::RAFT_MAX).await.unwrap();
-        let crate::transport::raft_client::RaftResponse::Append(answer) = answer else { panic!() };
-        assert!(!answer.is_success(), "{answer:?}");
+        let RaftResponse::Append(answer) = answer else { panic!() };
+        assert!(matches!(answer, AppendResponse::HigherVote(_)), "{answer:?}");
     }
     assert!(nodes.clusters[0].is_leader());
     still_works(&nodes, "fine").await;

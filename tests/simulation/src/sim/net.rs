@@ -10,7 +10,7 @@ use std::time::Duration;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{RaftNetworkFactory, RaftNetworkV2};
@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use super::Rng;
 use headwater_cluster::id::NodeId;
 use headwater_cluster::raft::{PeerAddress, Snapshot, SnapshotData, TypeConfig, Vote};
-use headwater_cluster::simulated::install;
+use headwater_cluster::simulated::{AppendResponse, Candidacy, install, vote};
 use headwater_cluster::store::StateMachine;
 
 pub(super) type Raft = openraft::Raft<TypeConfig, StateMachine>;
@@ -218,16 +218,18 @@ impl RaftNetworkV2<TypeConfig> for Client {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         let (from, to, request) = (self.from, self.to, format!("{rpc}"));
+        let (previous, last) = (rpc.prev_log_id, rpc.last_log_id());
         let answer = self
             .ask(&option, move |raft| {
                 let rpc = rpc.clone();
-                async move { raft.append_entries(rpc).await }
+                async move { raft.append_entries(rpc).await.map(AppendResponse::from) }
             })
             .await;
         super::trace(|| format!("{}.{} to {to}: {request}: {answer:?}", from.0, from.1));
-        answer
+        let impossible = || NetworkError::from_string("a conflict at the start of the log");
+        answer?.into_result(previous, last).ok_or_else(|| RPCError::Network(impossible()))
     }
 
     async fn vote(
@@ -235,11 +237,8 @@ impl RaftNetworkV2<TypeConfig> for Client {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.ask(&option, move |raft| {
-            let rpc = rpc.clone();
-            async move { raft.vote(rpc).await }
-        })
-        .await
+        let candidacy = Candidacy::from(rpc);
+        self.ask(&option, move |raft| async move { vote(&raft, candidacy).await }).await
     }
 
     async fn pre_vote(
