@@ -20,6 +20,7 @@ use futures_util::future::OptionFuture;
 use headwater_access::Access;
 use headwater_cluster::cluster::{Cluster, Fault};
 use headwater_context::Context;
+use headwater_context::calls::Answerers;
 use headwater_context::stream_rules::StreamRules;
 use headwater_drm::ContentKeys;
 use headwater_hls::packager::Packager;
@@ -275,7 +276,9 @@ impl Node {
         let capabilities = &services.capabilities;
         let mut answering = capabilities.all.clone();
         answering.push(Arc::new(Site::whole(&app, &context, &services)));
-        app.cluster.serve_calls(Arc::new(Calls(app.access.clone(), answering)));
+        let answerers = Arc::new(Answerers::new(&answering)?);
+        let calls = Calls { capabilities: answerers, access: app.access.clone() };
+        app.cluster.serve_calls(Arc::new(calls));
         if tree.cluster.ephemeral {
             background.spawn(fail_on_removal(app.cluster.clone(), app.health.clone()));
         }

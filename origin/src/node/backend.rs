@@ -1,6 +1,5 @@
 //! Connects access control and ACME to the network and the cluster.
 
-use headwater_context::Capability;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -10,6 +9,7 @@ use headwater_access::{Access, Backend};
 use headwater_cluster::cluster::{CallHandler, Cluster};
 use headwater_cluster::command::{NodeState, Role};
 use headwater_cluster::id::NodeId;
+use headwater_context::calls::Answerers;
 use headwater_tls::{HttpsClient, Store};
 use http::Request;
 use http::header::CONTENT_TYPE;
@@ -105,8 +105,12 @@ impl Store for NodeBackend {
     }
 }
 
-/// Answers other nodes' calls: by the capability that has their prefix, or else by access control.
-pub(super) struct Calls(pub(super) Access, pub(super) Vec<Arc<dyn Capability>>);
+/// Answers other nodes' calls: by the capability for their kind, or else by access control.
+#[derive(Clone)]
+pub(super) struct Calls {
+    pub(super) capabilities: Arc<Answerers>,
+    pub(super) access: Access,
+}
 
 impl CallHandler for Calls {
     fn answer(
@@ -114,13 +118,10 @@ impl CallHandler for Calls {
         from: NodeId,
         payload: Vec<u8>,
     ) -> Pin<Box<dyn Future<Output = Vec<u8>> + Send>> {
-        let answers = |capability: &&Arc<dyn Capability>| {
-            payload.first().is_some_and(|prefix| capability.call_prefixes().contains(prefix))
-        };
-        let (access, capability) = (self.0.clone(), self.1.iter().find(answers).cloned());
+        let Self { capabilities, access } = self.clone();
         Box::pin(async move {
-            match capability.zip(payload.split_first()) {
-                Some((capability, (prefix, call))) => capability.answer(*prefix, call).await,
+            match capabilities.answer(&payload).await {
+                Some(answer) => answer,
                 None => access.answer(from.0, &payload).await,
             }
         })

@@ -3,6 +3,7 @@
 
 use crate::{cpix, key_ids, layouts, systems};
 use headwater_context::Context;
+use headwater_context::calls::CallKind;
 use headwater_context::stream_rules::Rules;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -33,8 +34,6 @@ use crate::key_ids::{STREAM_BYTES, Style};
 use crate::rules::{DrmRules, Protection, Terms};
 use headwater_context::shared_map::Unreadable;
 
-/// Precedes a call for a key, or for the end of a clear broadcast.
-pub(crate) const CALL_PREFIX: u8 = b'K';
 /// Keys that are kept. At the limit, all are fetched anew when needed.
 const CACHED_MAX: usize = 10_000;
 /// With this `rotate`, which no rule can have, a request's period is the start in a key id.
@@ -285,7 +284,7 @@ impl ContentKeys {
         request: &impl Serialize,
     ) -> Result<T, String> {
         let json = serde_json::to_vec(request).map_err(|error| error.to_string())?;
-        let answer = self.cluster.call_node(node, [vec![CALL_PREFIX], json].concat()).await?;
+        let answer = self.cluster.call_node(node, CallKind::ContentKey.with_body(&json)).await?;
         serde_json::from_slice(&answer).map_err(|_| "an origin's answer is unreadable")?
     }
 

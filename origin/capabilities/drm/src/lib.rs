@@ -22,6 +22,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use axum::Router;
 use headwater_config::Tree;
+use headwater_context::calls::CallKind;
 use headwater_context::versions::Releases;
 use headwater_context::{Capability, Context};
 use headwater_media::StreamName;
@@ -61,11 +62,11 @@ impl Capability for DrmService {
         tokio::join!(self.keys.run(&self.context), layouts);
     }
 
-    fn call_prefixes(&self) -> &'static [u8] {
-        &[keys::CALL_PREFIX]
+    fn calls(&self) -> &'static [CallKind] {
+        &[CallKind::ContentKey]
     }
 
-    async fn answer(&self, _: u8, call: &[u8]) -> Vec<u8> {
+    async fn answer(&self, _: CallKind, call: &[u8]) -> Vec<u8> {
         self.keys.answer(call).await
     }
 

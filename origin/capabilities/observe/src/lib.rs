@@ -22,6 +22,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use axum::Router;
 use headwater_config::Tree;
+use headwater_context::calls::CallKind;
 use headwater_context::meeting::{Events, StartObserver, StartTrace};
 use headwater_context::{Capability, Context};
 use headwater_hls::service::RequestObserver;
@@ -113,22 +114,22 @@ impl Capability for Observer {
         while tasks.join_next().await.is_some() {}
     }
 
-    fn call_prefixes(&self) -> &'static [u8] {
+    fn calls(&self) -> &'static [CallKind] {
         &[
-            quality::CALL_PREFIX,
-            telemetry::CALL_PREFIX,
-            history::CALL_PREFIX,
-            history::copies::CALL_PREFIX,
-            webhooks::CALL_PREFIX,
+            CallKind::PlaybackQuality,
+            CallKind::Trace,
+            CallKind::StreamHistory,
+            CallKind::HistoryStep,
+            CallKind::PostWebhook,
         ]
     }
 
-    async fn answer(&self, prefix: u8, call: &[u8]) -> Vec<u8> {
-        match prefix {
-            quality::CALL_PREFIX => self.monitor.quality.answer(),
-            history::CALL_PREFIX => history::answer(self, call),
-            history::copies::CALL_PREFIX => history::copies::answer(&self.monitor, call),
-            webhooks::CALL_PREFIX => self.webhooks.answer_relay(call),
+    async fn answer(&self, kind: CallKind, call: &[u8]) -> Vec<u8> {
+        match kind {
+            CallKind::PlaybackQuality => self.monitor.quality.answer(),
+            CallKind::StreamHistory => history::answer(self, call),
+            CallKind::HistoryStep => history::copies::answer(&self.monitor, call),
+            CallKind::PostWebhook => self.webhooks.answer_relay(call),
             _ => {
                 self.telemetry.answer(call).await;
                 Vec::new()

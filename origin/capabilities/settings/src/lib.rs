@@ -27,6 +27,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use headwater_cluster::command::Role;
 use headwater_cluster::view::View;
+use headwater_context::calls::CallKind;
 use headwater_context::versions::Releases;
 use headwater_context::{Capability, Context};
 use headwater_http::api::Api;
@@ -146,14 +147,14 @@ impl Capability for SettingsService {
         self.audit.report_unwritten();
     }
 
-    fn call_prefixes(&self) -> &'static [u8] {
-        &[writer::CALL_PREFIX, audit::CALL_PREFIX, token_key::CALL_PREFIX]
+    fn calls(&self) -> &'static [CallKind] {
+        &[CallKind::ChangeSettings, CallKind::AuditEntries, CallKind::NewTokenKey]
     }
 
-    async fn answer(&self, prefix: u8, call: &[u8]) -> Vec<u8> {
-        match prefix {
-            writer::CALL_PREFIX => self.answer_origin(call).await,
-            audit::CALL_PREFIX => self.audit.answer_relay(call).await,
+    async fn answer(&self, kind: CallKind, call: &[u8]) -> Vec<u8> {
+        match kind {
+            CallKind::ChangeSettings => self.answer_origin(call).await,
+            CallKind::AuditEntries => self.audit.answer_relay(call).await,
             _ => self.take_new_key().await,
         }
     }

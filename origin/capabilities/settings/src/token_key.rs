@@ -3,6 +3,7 @@
 
 use headwater_access::{Key, signing};
 use headwater_cluster::view::View;
+use headwater_context::calls::CallKind;
 use headwater_context::gather::{self, gather};
 use headwater_context::versions::others;
 use serde::{Deserialize, Serialize};
@@ -10,8 +11,6 @@ use serde::{Deserialize, Serialize};
 use crate::{SettingsError, SettingsService};
 
 pub(crate) const NAME: &str = "token-key";
-/// The whole of a call that has a node apply the stored key.
-pub(crate) const CALL_PREFIX: u8 = b'N';
 
 #[derive(Serialize, Deserialize)]
 struct TokenKey {
@@ -62,8 +61,9 @@ impl SettingsService {
                 old.filter(|_| !replaces).cloned().or_else(|| Some(new.clone().into()))
             })
             .await?;
+        let call = CallKind::NewTokenKey.with_body(&[]);
         // So that the next token works everywhere at once. A node that misses this follows the log.
-        tokio::join!(self.apply(), gather::<()>(cluster, others(cluster), &[CALL_PREFIX]));
+        tokio::join!(self.apply(), gather::<()>(cluster, others(cluster), &call));
         Ok(())
     }
 

@@ -8,6 +8,7 @@ use headwater_cluster::cluster::ProposeError;
 use headwater_cluster::id::NodeId;
 use headwater_cluster::view::View;
 use headwater_config::json::Values;
+use headwater_context::calls::CallKind;
 use headwater_context::versions::other_origins;
 use serde::{Deserialize, Serialize};
 
@@ -17,8 +18,6 @@ use crate::record::{seal, unseal};
 use crate::views::EntryView;
 use crate::{FEW_ENTRIES, SettingsError, SettingsService};
 
-/// The rest of the call is sealed, so no relay can make one.
-pub(crate) const CALL_PREFIX: u8 = b'C';
 /// Changes on their way to the leader. They share a connection with the cluster's own requests.
 pub(crate) const FORWARDS_MAX: usize = 4;
 /// An origin that takes longer is not waited for.
@@ -69,8 +68,8 @@ impl SettingsService {
 
     async fn call(&self, node: NodeId, call: &Call) -> Outcome {
         let cluster = &self.context.cluster;
-        let answer =
-            cluster.call_node(node, [&[CALL_PREFIX], &*seal(cluster, call)?].concat()).await;
+        let sealed = seal(cluster, call)?;
+        let answer = cluster.call_node(node, CallKind::ChangeSettings.with_body(&sealed)).await;
         let read = |json: Vec<u8>| {
             serde_json::from_slice(&json).map_err(|_| "its answer is unreadable".to_owned())
         };

@@ -1,6 +1,7 @@
 use std::sync::Arc;
 
 use headwater_context::Capability as _;
+use headwater_context::calls::CallKind;
 use headwater_context::testing::{OPERATOR, TestNode};
 use headwater_live::sessions::{Role, SessionInfo};
 use headwater_live::streams::IngestRole;
@@ -48,7 +49,7 @@ async fn a_source_that_fails_is_listed_without_its_secrets_until_a_reload_remove
 async fn a_source_on_demand_is_dialled_once_another_node_reports_a_viewer() {
     let (node, sources) = start(&broken_camera("watched").await).await;
     node.until(LIST, |list| list["sources"][0]["state"] == "idle").await;
-    sources.answer(b'S', b"cam").await;
+    sources.answer(CallKind::SourceViewers, b"cam").await;
     node.until(LIST, |list| list["sources"][0]["problem"].is_string()).await;
 }
 

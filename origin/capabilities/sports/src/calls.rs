@@ -2,6 +2,7 @@
 
 use headwater_cluster::id::NodeId;
 use headwater_context::Context;
+use headwater_context::calls::CallKind;
 use headwater_live::events::EventRefusal;
 use headwater_media::event::Message;
 use headwater_media::{StreamName, WallTime};
@@ -9,8 +10,6 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::state_copies;
-
-pub(crate) const PREFIX: u8 = b'E';
 
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Call {
@@ -33,7 +32,7 @@ pub(crate) async fn ask<T: DeserializeOwned>(
     node: NodeId,
     call: &Call,
 ) -> Result<T, CallError> {
-    let mut payload = vec![PREFIX];
+    let mut payload = vec![CallKind::StreamEvents.byte()];
     serde_json::to_writer(&mut payload, call)
         .map_err(|error| CallError::NoAnswer(error.to_string()))?;
     let answer = context.cluster.call_node(node, payload).await.map_err(CallError::NoAnswer)?;

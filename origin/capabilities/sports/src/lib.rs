@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use headwater_cluster::command::Role;
+use headwater_context::calls::CallKind;
 use headwater_context::meeting::Scenes;
 use headwater_context::stream_rules::{Rules, StreamRules};
 use headwater_context::versions::Releases;
@@ -59,11 +60,11 @@ impl Capability for Sports {
         }
     }
 
-    fn call_prefixes(&self) -> &'static [u8] {
-        &[calls::PREFIX]
+    fn calls(&self) -> &'static [CallKind] {
+        &[CallKind::StreamEvents]
     }
 
-    async fn answer(&self, _: u8, call: &[u8]) -> Vec<u8> {
+    async fn answer(&self, _: CallKind, call: &[u8]) -> Vec<u8> {
         calls::answer(&self.context, call)
     }
 

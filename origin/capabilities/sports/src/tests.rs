@@ -4,6 +4,7 @@ use std::time::Duration;
 use headwater_access::signing::sign;
 use headwater_config::Tree;
 use headwater_context::Capability as _;
+use headwater_context::calls::CallKind;
 use headwater_context::meeting::Scenes as _;
 use headwater_context::testing::{OPERATOR, STRANGER, TestNode};
 use headwater_context::versions::NodeVersions;
@@ -151,8 +152,13 @@ async fn each_angle_gets_its_own_offset_and_its_scenes_choice_of_clock() {
 #[tokio::test]
 async fn a_damaged_call_and_the_state_of_an_unknown_stream_are_not_taken() {
     let (node, sports) = start("").await;
-    assert_eq!(sports.answer(0, b"{").await, b"");
-    assert_eq!(sports.answer(0, br#"{"CopyState":{"stream":"a","state":[{}]}}"#).await, b"false");
+    assert_eq!(sports.answer(CallKind::StreamEvents, b"{").await, b"");
+    assert_eq!(
+        sports
+            .answer(CallKind::StreamEvents, br#"{"CopyState":{"stream":"a","state":[{}]}}"#)
+            .await,
+        b"false"
+    );
     assert!(node.context.streams.event_settings().read().copied_state.is_empty());
 }
 

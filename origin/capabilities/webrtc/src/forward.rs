@@ -14,6 +14,7 @@ use futures_util::{FutureExt as _, StreamExt as _};
 use headwater_cluster::command::NodeState;
 use headwater_cluster::id::NodeId;
 use headwater_context::Context;
+use headwater_context::calls::CallKind;
 use headwater_http::Problem;
 use headwater_media::SessionId;
 use http::header::CONTENT_TYPE;
@@ -25,7 +26,6 @@ use tokio::sync::Semaphore;
 use crate::WebRtcService;
 use crate::signalling::{Protocol, Request};
 
-pub(crate) const CALL_PREFIX: u8 = b'W';
 /// Calls in flight to one node: a quarter of what its connection carries, which the cluster needs too.
 const CALLS_MAX: usize = 16;
 /// For a slot and the answer together.
@@ -140,7 +140,7 @@ async fn call<T: DeserializeOwned>(
     node: NodeId,
     call: &Call,
 ) -> Result<T, Problem> {
-    let mut payload = vec![CALL_PREFIX];
+    let mut payload = vec![CallKind::WebRtc.byte()];
     serde_json::to_writer(&mut payload, call).map_err(unreachable)?;
     let slots = service.forwarding.of(node);
     let exchange = async {

@@ -29,6 +29,7 @@ use async_trait::async_trait;
 use axum::Router;
 use axum::body::Body;
 use axum::response::Response;
+use headwater_context::calls::CallKind;
 use headwater_context::meeting::{CurrentSfu, StartObserver};
 use headwater_context::{Capability, Context};
 use headwater_http::guest::Guest;
@@ -115,12 +116,12 @@ impl Capability for WebRtcService {
         signalling::router().with_state(self)
     }
 
-    fn call_prefixes(&self) -> &'static [u8] {
-        &[forward::CALL_PREFIX]
+    fn calls(&self) -> &'static [CallKind] {
+        &[CallKind::WebRtc]
     }
 
     /// The caller reports an empty answer as unreadable.
-    async fn answer(&self, _: u8, call: &[u8]) -> Vec<u8> {
+    async fn answer(&self, _: CallKind, call: &[u8]) -> Vec<u8> {
         let Some(service) = self.this.upgrade() else { return Vec::new() };
         forward::answer(service, call).await.unwrap_or_default()
     }

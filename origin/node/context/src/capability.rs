@@ -8,6 +8,8 @@ use headwater_config::Tree;
 use headwater_http::api::Api;
 use headwater_media::StreamName;
 
+use crate::calls::CallKind;
+
 /// A part of the product with its own routes and tasks. It implements only what it needs.
 #[async_trait]
 pub trait Capability: Send + Sync + 'static {
@@ -22,13 +24,13 @@ pub trait Capability: Send + Sync + 'static {
     /// Its background work, which is dropped when the node stops.
     async fn run(self: Arc<Self>) {}
 
-    /// The first bytes of the calls between nodes that it answers. Those of access control are JSON.
-    fn call_prefixes(&self) -> &'static [u8] {
+    /// The calls between nodes that it answers, and no other capability does.
+    fn calls(&self) -> &'static [CallKind] {
         &[]
     }
 
-    /// Answers another node's call, which began with `prefix`.
-    async fn answer(&self, _prefix: u8, _call: &[u8]) -> Vec<u8> {
+    /// Answers another node's call, which is of one of the kinds in [`Self::calls`].
+    async fn answer(&self, _kind: CallKind, _body: &[u8]) -> Vec<u8> {
         Vec::new()
     }
 

@@ -3,6 +3,7 @@
 //! Internal to Headwater: only what the crate `headwater` re-exports is a stable API.
 #![doc(hidden)]
 
+pub mod calls;
 mod capability;
 mod context;
 pub mod gather;

@@ -14,9 +14,8 @@ use headwater_cluster::id::{Incarnation, NodeId};
 use tokio::sync::watch;
 
 use crate::Capability;
+use crate::calls::CallKind;
 
-/// The answer is the command version of each node that the origin has heard from.
-const CALL_PREFIX: u8 = b'V';
 /// The first command version of nodes that know events, and encrypt from the end of a slice's header.
 const CURRENT: u16 = 6;
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -59,11 +58,11 @@ impl Capability for NodeVersions {
         }
     }
 
-    fn call_prefixes(&self) -> &'static [u8] {
-        &[CALL_PREFIX]
+    fn calls(&self) -> &'static [CallKind] {
+        &[CallKind::NodeVersions]
     }
 
-    async fn answer(&self, _: u8, _: &[u8]) -> Vec<u8> {
+    async fn answer(&self, _: CallKind, _: &[u8]) -> Vec<u8> {
         serde_json::to_vec(&self.cluster.heard_versions()).unwrap_or_default()
     }
 }
@@ -123,7 +122,7 @@ impl NodeVersions {
         let ask = |origin: &NodeInfo| {
             tokio::time::timeout(
                 RETRY_INTERVAL,
-                self.cluster.call_node(origin.id, vec![CALL_PREFIX]),
+                self.cluster.call_node(origin.id, CallKind::NodeVersions.with_body(&[])),
             )
         };
         let answers = join_all(origins.map(ask).collect::<Vec<_>>()).await;

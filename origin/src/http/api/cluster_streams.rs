@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use headwater_context::Capability;
+use headwater_context::calls::CallKind;
 use headwater_context::gather::{self, Gathered, gather};
 use headwater_context::versions::other_origins;
 use headwater_http::api::{Call, Json, Scope};
@@ -18,9 +19,6 @@ use serde_json::Value;
 use super::streams::{self, Stream};
 use super::view::ResolutionView;
 use crate::http::Site;
-
-/// Followed by a [`Question`].
-const CALL_PREFIX: u8 = b'L';
 
 #[derive(Serialize, Deserialize)]
 enum Question {
@@ -85,18 +83,18 @@ pub(super) fn add(api: &mut Scope<'_, Site>) {
 impl Question {
     fn call(&self) -> Vec<u8> {
         // Encoding into memory does not fail.
-        [vec![CALL_PREFIX], serde_json::to_vec(self).unwrap_or_default()].concat()
+        CallKind::OwnedStreams.with_body(&serde_json::to_vec(self).unwrap_or_default())
     }
 }
 
 /// The node's own routes answer other nodes too.
 #[async_trait]
 impl Capability for Site {
-    fn call_prefixes(&self) -> &'static [u8] {
-        &[CALL_PREFIX]
+    fn calls(&self) -> &'static [CallKind] {
+        &[CallKind::OwnedStreams]
     }
 
-    async fn answer(&self, _: u8, call: &[u8]) -> Vec<u8> {
+    async fn answer(&self, _: CallKind, call: &[u8]) -> Vec<u8> {
         match serde_json::from_slice(call) {
             Ok(Question::Summaries) => gather::encode(&summaries(self).await),
             Ok(Question::Stream { name, is_operator }) => {

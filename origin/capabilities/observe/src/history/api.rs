@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use headwater_context::calls::CallKind;
 use headwater_context::gather::{self, Gathered, gather};
 use headwater_context::versions::others;
 use headwater_http::Problem;
@@ -17,9 +18,6 @@ use super::{AudienceStep, Countries, History, PublisherStep, STEP_MS, Share, Tim
 use crate::Observer;
 use crate::monitor::problem_kinds;
 use crate::quality::FiguresView;
-
-/// Followed by the stream's name.
-pub(crate) const CALL_PREFIX: u8 = b'H';
 
 /// A stream's last hour in the whole cluster.
 #[derive(Serialize, JsonSchema)]
@@ -86,7 +84,7 @@ pub(crate) fn answer(observer: &Observer, stream: &[u8]) -> Vec<u8> {
 
 async fn get(observer: Arc<Observer>, call: Call) -> Result<Json<StreamHistory>, Problem> {
     let (cluster, stream) = (&observer.context.cluster, call.stream()?);
-    let question = [&[CALL_PREFIX], stream.as_str().as_bytes()].concat();
+    let question = CallKind::StreamHistory.with_body(stream.as_str().as_bytes());
     let Gathered { answers, unreachable } = gather(cluster, others(cluster), &question).await;
     let shares = answers.into_iter().map(|(_, share)| share);
     let mut history = StreamHistory { unreachable, ..sum(shares.chain([own(&observer, &stream)])) };

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use headwater_cluster::command::{NodeInfo, Role};
+use headwater_context::calls::CallKind;
 use headwater_context::gather::{self, Gathered, gather};
 use headwater_context::versions::{other_origins, others};
 use headwater_media::{StreamName, tick};
@@ -13,8 +14,6 @@ use serde::{Deserialize, Serialize};
 use super::{History, Share, Timeline, step_at};
 use crate::monitor::Monitor;
 
-/// Followed by the step's number, in big-endian order.
-pub(crate) const CALL_PREFIX: u8 = b'Y';
 const INTERVAL: Duration = Duration::from_secs(5);
 /// Time for nodes whose clocks are behind to finish a step.
 const FINISH_MS: u64 = 1_000;
@@ -71,7 +70,7 @@ struct Copied {
 }
 
 async fn copy(monitor: &Monitor, nodes: Vec<NodeInfo>, step: u32) -> Copied {
-    let question = [&[CALL_PREFIX][..], &step.to_be_bytes()].concat();
+    let question = CallKind::HistoryStep.with_body(&step.to_be_bytes());
     let Gathered { answers, unreachable } =
         gather(&monitor.context.cluster, nodes, &question).await;
     let mut reports: Vec<StepReport> = answers.into_iter().map(|(_, report)| report).collect();

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use headwater_media::StreamName;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::api::{CALL_PREFIX, add, answer};
+pub(crate) use self::api::{add, answer};
 pub(crate) use self::countries::{Countries, RecentClients};
 use crate::quality::{Figures, Totals};
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use headwater_cluster::command::NodeState;
+use headwater_context::calls::CallKind;
 use headwater_media::StreamName;
 use parking_lot::Mutex;
 use schemars::JsonSchema;
@@ -14,8 +15,6 @@ use serde::Serialize;
 use super::Quality;
 use super::figures::{Figures, FiguresView};
 
-/// The whole of a call for a node's figures.
-pub(crate) const CALL_PREFIX: u8 = b'Q';
 /// The least time between two rounds, and what each node adds to it.
 const INTERVAL_MS: f64 = 1_000.0;
 const INTERVAL_PER_NODE_MS: f64 = 20.0;
@@ -107,9 +106,8 @@ impl Quality {
         let nodes: Vec<_> =
             nodes.map(|node| (node.info.id, node.info.region.to_string())).collect();
         let answers = stream::iter(nodes).map(|(node, region)| async move {
-            let answer =
-                tokio::time::timeout(CALL_TIMEOUT, cluster.call_node(node, vec![CALL_PREFIX]))
-                    .await;
+            let call = cluster.call_node(node, CallKind::PlaybackQuality.with_body(&[]));
+            let answer = tokio::time::timeout(CALL_TIMEOUT, call).await;
             Some((region, serde_json::from_slice(&answer.ok()?.ok()?).ok()?))
         });
         let answers: Vec<_> = answers.buffer_unordered(CALLS_MAX).collect().await;

@@ -21,7 +21,6 @@ use headwater_hls::service::{self as hls, MediaRequest, RequestObserver};
 use headwater_live::sessions::Role;
 use headwater_media::{GroupSeq, StreamName};
 
-pub(crate) use self::cluster::CALL_PREFIX;
 pub use self::cluster::{ClusterQuality, QualityView};
 pub(crate) use self::cmcd::Report;
 pub(crate) use self::figures::{Figures, FiguresView, Totals};

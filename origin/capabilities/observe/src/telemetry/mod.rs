@@ -19,7 +19,6 @@ use parking_lot::Mutex;
 use prost::Message;
 
 use self::otlp::{Span, attribute};
-pub(crate) use self::trace::CALL_PREFIX;
 use crate::monitor::Monitor;
 
 /// Further spans are dropped until the next request.

@@ -1,6 +1,7 @@
 //! The trace of a WHEP start: its steps on this node, and the stream's way here from its owner.
 
 use crate::config;
+use headwater_context::calls::CallKind;
 use headwater_context::meeting::StartTrace;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,8 +15,6 @@ use serde::{Deserialize, Serialize};
 use super::otlp::{KeyValue, SPAN_INTERNAL, SPAN_SERVER, STATUS_ERROR, Span, Status, attribute};
 use super::{Telemetry, nanoseconds};
 
-/// Precedes a [`Forwarding`] in JSON.
-pub(crate) const CALL_PREFIX: u8 = b'T';
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const STEP_TIMEOUT: Duration = Duration::from_secs(20);
 /// Deeper than any tree.
@@ -158,7 +157,7 @@ impl Telemetry {
         let parent =
             self.context.streams.receive_stats(&call.stream).and_then(|stats| stats.parent);
         if let Some(parent) = parent.filter(|_| call.hops < HOPS_MAX) {
-            let call = [vec![CALL_PREFIX], serde_json::to_vec(&call).unwrap_or_default()].concat();
+            let call = CallKind::Trace.with_body(&serde_json::to_vec(&call).unwrap_or_default());
             if let Err(error) = Box::pin(self.context.cluster.call_node(NodeId(parent), call)).await
             {
                 tracing::debug!(parent, error, "a trace lacks a node's span");

@@ -30,9 +30,9 @@ async fn a_node_that_does_not_answer_costs_only_its_own_viewers() {
 #[tokio::test]
 async fn a_damaged_call_of_another_node_is_no_panic() {
     let observed = Observed::new("").await;
-    for prefix in observed.observer.call_prefixes() {
+    for kind in observed.observer.calls() {
         for call in [&b""[..], b"\xff", b"\xff\xff\xff\xff", b"{}", b"../ {"] {
-            observed.observer.answer(*prefix, call).await;
+            observed.observer.answer(*kind, call).await;
         }
     }
 }

@@ -2,14 +2,12 @@
 
 use bytes::Bytes;
 use headwater_cluster::cluster::Cluster;
+use headwater_context::calls::CallKind;
 use http::StatusCode;
 use serde::Deserialize;
 use tokio::sync::Semaphore;
 
 use super::Webhooks;
-
-/// Followed by the webhook's id, a space and the event.
-pub(crate) const CALL_PREFIX: u8 = b'O';
 
 /// They share a connection with the cluster's own requests.
 static CALLS: Semaphore = Semaphore::const_new(8);
@@ -28,7 +26,8 @@ struct Session {
 
 pub(super) async fn post(cluster: &Cluster, id: &str, event: &[u8]) -> anyhow::Result<StatusCode> {
     let _slot = CALLS.acquire().await?;
-    let answer = cluster.call_origin([&[CALL_PREFIX], id.as_bytes(), b" ", event].concat()).await;
+    let body = [id.as_bytes(), b" ", event].concat();
+    let answer = cluster.call_origin(CallKind::PostWebhook.with_body(&body)).await;
     Ok(StatusCode::from_bytes(&answer.map_err(anyhow::Error::msg)?)?)
 }
 

@@ -26,7 +26,6 @@ use headwater_tls::HttpsClient;
 use serde_json::{Value, json};
 use tokio_util::task::TaskTracker;
 
-pub(crate) use self::by_origin::CALL_PREFIX;
 use self::delivery::Receiver;
 use crate::config::Webhook;
 

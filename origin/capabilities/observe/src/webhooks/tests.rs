@@ -4,6 +4,7 @@ use aws_lc_rs::hmac;
 use headwater_cluster::command::Command;
 use headwater_config::{Entry, Tree};
 use headwater_context::Capability as _;
+use headwater_context::calls::CallKind;
 use headwater_context::meeting::KeptEvent;
 use headwater_media::WallTime;
 use serde_json::json;
@@ -179,7 +180,7 @@ async fn an_origin_posts_only_session_events_for_a_relay_and_only_to_stored_webh
         ("hook", "session.started", "202"),
     ] {
         let call = format!("{id} {}", json!({ "event": event, "session": { "id": "1" } }));
-        let answer = observed.observer.answer(super::CALL_PREFIX, call.as_bytes()).await;
+        let answer = observed.observer.answer(CallKind::PostWebhook, call.as_bytes()).await;
         assert_eq!(answer, status.as_bytes(), "{call}");
     }
     drain(&observed).await;

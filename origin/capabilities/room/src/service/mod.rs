@@ -9,6 +9,7 @@ use axum::Router;
 use axum::body::Bytes;
 use headwater_access::AccessRequest;
 use headwater_cluster::command::Role;
+use headwater_context::calls::CallKind;
 use headwater_context::meeting::{Clips, Events, RelayTree, Scenes};
 use headwater_context::{Capability, Context};
 use headwater_http::api::Api;
@@ -16,7 +17,7 @@ use headwater_media::StreamName;
 use http::{HeaderMap, Response};
 
 pub use self::node::Replicated;
-use self::node::{CALL_PREFIX, Surroundings};
+use self::node::Surroundings;
 use crate::Replica;
 use crate::entry::Hash;
 use crate::hub::Hub;
@@ -112,11 +113,11 @@ impl Capability for RoomService {
         Arc::clone(&self.hub).run().await;
     }
 
-    fn call_prefixes(&self) -> &'static [u8] {
-        &[CALL_PREFIX]
+    fn calls(&self) -> &'static [CallKind] {
+        &[CallKind::Room]
     }
 
-    async fn answer(&self, _: u8, call: &[u8]) -> Vec<u8> {
+    async fn answer(&self, _: CallKind, call: &[u8]) -> Vec<u8> {
         self.hub.answer(call).await
     }
 

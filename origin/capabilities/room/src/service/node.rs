@@ -2,6 +2,7 @@
 
 use crate::config::Rooms;
 use headwater_context::Context;
+use headwater_context::calls::CallKind;
 use headwater_context::meeting::{Events, KeptEvent, RelayTree};
 use http::Request;
 use http::header::CONTENT_TYPE;
@@ -22,9 +23,6 @@ use headwater_cluster::view::View;
 use headwater_live::layers::newest;
 use headwater_media::StreamName;
 use parking_lot::Mutex;
-
-/// Precedes a call about rooms. Those of access control are JSON, which never starts like this.
-pub(crate) const CALL_PREFIX: u8 = b'R';
 
 /// Digits of an entry's hash in the id of its event.
 const ID_DIGITS: usize = 24;
@@ -153,7 +151,7 @@ impl Node for Surroundings {
     }
 
     async fn call(&self, node: Option<u64>, mut call: Vec<u8>) -> Result<Vec<u8>, String> {
-        call.insert(0, CALL_PREFIX);
+        call.insert(0, CallKind::Room.byte());
         match node {
             Some(node) => self.context.cluster.call_node(NodeId(node), call).await,
             None => self.context.cluster.call_origin(call).await,

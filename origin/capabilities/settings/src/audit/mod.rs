@@ -12,6 +12,7 @@ use headwater_access::log_limit::LogLimit;
 use headwater_cluster::cluster::ProposeError;
 use headwater_cluster::command::Role;
 use headwater_context::Context;
+use headwater_context::calls::CallKind;
 use headwater_http::api::{Act, Auditor};
 use parking_lot::Mutex;
 use schemars::JsonSchema;
@@ -25,8 +26,6 @@ pub(crate) use self::api::add;
 pub(crate) use self::pages::{Series, append};
 use crate::SettingsError;
 
-/// Starts the call with which a relay hands its entries to an origin.
-pub(crate) const CALL_PREFIX: u8 = b'A';
 /// Entries of one series that wait for a quorum.
 pub(crate) const QUEUED_MAX: usize = 10_000;
 /// With the largest entries, still within a message between nodes.
@@ -222,7 +221,7 @@ impl AuditLog {
 
     async fn hand_over(&self, series: Series, batch: &[AuditEntry]) -> Result<(), SettingsError> {
         let unreadable = |_| SettingsError::Unavailable("the origin runs another release".into());
-        let mut call = vec![CALL_PREFIX];
+        let mut call = vec![CallKind::AuditEntries.byte()];
         serde_json::to_writer(&mut call, &(series, batch)).map_err(unreadable)?;
         let answer =
             self.context.cluster.call_origin(call).await.map_err(SettingsError::Unavailable)?;

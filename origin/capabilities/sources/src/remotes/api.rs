@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use headwater_context::calls::CallKind;
 use headwater_context::gather::{self, Gathered, gather};
 use headwater_context::versions::other_origins;
 use headwater_http::Problem;
@@ -13,9 +14,6 @@ use serde::Serialize;
 use super::Sources;
 use super::connection::{Connection, Direction, Remote, SourceView, State};
 use crate::config::{Pull, Push};
-
-/// Followed by a stream's name, or by nothing for all.
-pub(super) const CALL_PREFIX: u8 = b'P';
 
 const STREAM: Parameter<String> = Parameter::new("stream", "Only those of this stream");
 
@@ -60,7 +58,7 @@ async fn list_all(sources: Arc<Sources>, call: Call) -> Result<Json<ClusterSourc
     let (cluster, stream) = (&sources.context.cluster, call.query_stream(&STREAM)?);
     let stream = stream.as_ref().map_or(&[][..], |stream| stream.as_str().as_bytes());
     let Gathered { mut answers, unreachable } =
-        gather(cluster, other_origins(cluster), &[&[CALL_PREFIX], stream].concat()).await;
+        gather(cluster, other_origins(cluster), &CallKind::ListRemotes.with_body(stream)).await;
     answers.push((sources.context.node_name(), sources.active(stream)));
     answers.sort_by(|(one, _), (other, _)| one.cmp(other));
     let rows = answers.into_iter().flat_map(|(node, all)| {

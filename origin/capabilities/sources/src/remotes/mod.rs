@@ -29,6 +29,7 @@ use async_trait::async_trait;
 use futures_util::FutureExt as _;
 use headwater_cluster::command::Role;
 use headwater_config::{Tree, When};
+use headwater_context::calls::CallKind;
 use headwater_context::stream_rules::{Rule, Rules};
 use headwater_context::{Capability, Context};
 use headwater_http::api::Api;
@@ -40,9 +41,6 @@ use tokio_util::task::AbortOnDropHandle;
 use self::connection::{Connection, Denied, Direction, Remote, State};
 use crate::config::Pull;
 use crate::remote_url::RemoteProtocol;
-
-/// Starts the calls between nodes that say that a stream has viewers.
-const CALL_PREFIX: u8 = b'S';
 
 /// For connecting, and for a connection on which nothing moves.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -107,12 +105,12 @@ impl Capability for Sources {
         tokio::join!(self.report_viewers(), self.follow());
     }
 
-    fn call_prefixes(&self) -> &'static [u8] {
-        &[CALL_PREFIX, api::CALL_PREFIX]
+    fn calls(&self) -> &'static [CallKind] {
+        &[CallKind::SourceViewers, CallKind::ListRemotes]
     }
 
-    async fn answer(&self, prefix: u8, stream: &[u8]) -> Vec<u8> {
-        if prefix == api::CALL_PREFIX {
+    async fn answer(&self, kind: CallKind, stream: &[u8]) -> Vec<u8> {
+        if kind == CallKind::ListRemotes {
             return self.answer_list(stream);
         }
         self.note_viewers(stream);

@@ -2,6 +2,7 @@
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use headwater_config::When;
+use headwater_context::calls::CallKind;
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::net::SocketAddr;
@@ -19,8 +20,7 @@ use headwater_media::{StreamName, Track};
 use tokio::sync::mpsc;
 
 use super::{
-    CALL_PREFIX, Connection, Direction, PullRule, Sources, State, dormancy, rtmp, rtsp, srt, web,
-    webrtc,
+    Connection, Direction, PullRule, Sources, State, dormancy, rtmp, rtsp, srt, web, webrtc,
 };
 use crate::redundancy::{on_air, published_tracks};
 use crate::remote_url::RemoteProtocol;
@@ -243,7 +243,7 @@ impl Sources {
         if node == self.context.cluster.node() {
             self.note_viewers(name);
         } else if let Err(error) =
-            self.context.cluster.call_node(node, [&[CALL_PREFIX], name].concat()).await
+            self.context.cluster.call_node(node, CallKind::SourceViewers.with_body(name)).await
         {
             tracing::debug!(%stream, error, "cannot tell an origin of a stream's viewers");
         }
