@@ -28,7 +28,10 @@ const SETUPS = {
 };
 
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'headwater-kubernetes-'));
-const RELEASED = `${folder}/deploy/helm/headwater`;
+/** The release whose balancers serve both TCP and UDP. */
+const EARLY_RELEASE = '8889048';
+const RELEASES = [EARLY_RELEASE, process.env.LAST_RELEASE];
+const chartOf = (release) => `${folder}/${release}/deploy/helm/headwater`;
 const CERTIFICATE = `${folder}/apiserver.crt`;
 const programs = [];
 let server;
@@ -79,8 +82,10 @@ async function startApiServer() {
 }
 
 before(async () => {
-  const released = execFileSync('git', ['archive', process.env.LAST_RELEASE, 'deploy/helm'], { cwd: ROOT });
-  execFileSync('tar', ['-x', '-C', folder], { input: released });
+  for (const release of RELEASES) {
+    const chart = execFileSync('git', ['archive', `--prefix=${release}/`, release, 'deploy/helm'], { cwd: ROOT });
+    execFileSync('tar', ['-x', '-C', folder], { input: chart });
+  }
   await startApiServer();
   const config = {
     clusters: [{ name: 'test', cluster: { server, 'certificate-authority': CERTIFICATE } }],
@@ -157,25 +162,27 @@ for (const [name, program] of Object.entries(HELMS)) {
       assert.ok(!env.some((variable) => variable.name === 'HEADWATER_RECORDING__SPOOL'));
     });
 
-    // With --reuse-values, the templates get the last release's defaults.
-    for (const flag of ['--reset-values', '--reuse-values']) {
-      test(`${name}, ${setup}: the last release upgrades with ${flag}`, async (t) => {
-        install(t, RELEASED, values);
-        const kept = async () => {
-          const unbalanced = (await services()).filter(({ spec }) => spec.type !== 'LoadBalancer');
-          const policies = byName(unbalanced, ({ spec }) => spec.externalTrafficPolicy);
-          return [await secrets(), byName(unbalanced, addressesOf), policies];
-        };
-        const installed = await kept();
-        helm('upgrade', CHART, values, flag);
-        await assertServicesAsNew(values);
-        assert.deepEqual(await kept(), installed);
-      });
+    // With --reuse-values, the templates get that release's defaults.
+    for (const release of RELEASES) {
+      for (const flag of ['--reset-values', '--reuse-values']) {
+        test(`${name}, ${setup}: release ${release} upgrades with ${flag}`, async (t) => {
+          install(t, chartOf(release), values);
+          const kept = async () => {
+            const unbalanced = (await services()).filter(({ spec }) => spec.type !== 'LoadBalancer');
+            const policies = byName(unbalanced, ({ spec }) => spec.externalTrafficPolicy);
+            return [await secrets(), byName(unbalanced, addressesOf), policies];
+          };
+          const installed = await kept();
+          helm('upgrade', CHART, values, flag);
+          await assertServicesAsNew(values);
+          assert.deepEqual(await kept(), installed);
+        });
+      }
     }
   }
 
-  test(`${name}: balancers of the last release that serve TCP and UDP keep both`, async (t) => {
-    install(t, RELEASED, SETUPS.LoadBalancer);
+  test(`${name}: balancers of an early release that serve TCP and UDP keep both`, async (t) => {
+    install(t, chartOf(EARLY_RELEASE), SETUPS.LoadBalancer);
     const installed = await services();
     const status = { loadBalancer: { ingress: [{ ip: '203.0.113.7' }] } };
     for (const { metadata, spec } of installed) {
@@ -197,7 +204,7 @@ for (const [name, program] of Object.entries(HELMS)) {
   });
 
   test(`${name}: upgrades change the mode and the Services' types`, async (t) => {
-    install(t, RELEASED, {});
+    install(t, chartOf(process.env.LAST_RELEASE), {});
     const settings = { loadBalancerClass: 'service.k8s.aws/nlb', loadBalancerSourceRanges: ['198.51.100.0/24'] };
     const balanced = merge(exposedAs('LoadBalancer', settings), { relays: { service: { type: 'LoadBalancer' } } });
     const upgrade = (values) => {

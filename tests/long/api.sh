@@ -2,7 +2,7 @@
 # Compares the crates' public Rust items with those of a release.
 
 # Each release has what those before it offered, which `tests/tests/workspace/released_api.rs` also names.
-LAST_RELEASE=8889048
+LAST_RELEASE=8357e66b
 
 describe 'long api' '[COMMIT…]' '10 min' 'cargo-semver-checks must find no break against the last release, or against COMMIT.'
 run_long_api() {

@@ -32,7 +32,8 @@ run_long_peers() {
 describe 'long rooms' '' '2 min' 'Measures bids beside the bare Raft log, and chat to 10,000 listeners.'
 run_long_rooms() { measure rooms tests/rooms/measure.mjs wrk=wrk; }
 
-describe 'long sale' '' '6 min' "Measures a sale's bids beside the last release, and its page with 2,000 lots and 5,000 listeners."
+describe 'long sale' '' '8 min' "Measures a sale's bids beside the last release, and its page with 2,000 lots and 5,000 listeners."
 run_long_sale() {
-  step "set up e2e" setup_e2e && step "build $LAST_RELEASE" build_last_release && measure sale tests/rooms/sale.mjs
+  step "set up e2e" setup_e2e && step "build $LAST_RELEASE" build_release "$LAST_RELEASE" &&
+    measure sale tests/rooms/sale.mjs
 }

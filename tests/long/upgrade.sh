@@ -1,18 +1,29 @@
 # shellcheck shell=bash
-# Runs the last release's program beside this one.
+# Runs a release's program beside this one.
 
-describe 'long upgrade' --release '2 min' 'Upgrades a cluster of the last release node by node under bids, and runs a sale in its old room.'
+describe 'long upgrade' '[COMMIT] --release' '3 min' \
+  'Upgrades a cluster of the last release, or of 8889048, node by node under bids, and mixes the two releases.'
 run_long_upgrade() {
-  step "set up upgrade" need_apt faketime=faketime && step "build $LAST_RELEASE" build_last_release &&
-    prepare_e2e && step upgrade run_specs ../long/upgrade ../long/mixed
+  local release=${NAMES[0]:-$LAST_RELEASE} suffix=
+  expect_names "$LAST_RELEASE" 8889048
+  if [[ $release != "$LAST_RELEASE" ]]; then
+    suffix=-$release
+    E2E_RELEASED=$(program_of_release "$release")
+  fi
+  step "set up upgrade" need_apt faketime=faketime && step "build $release" build_release "$release" &&
+    prepare_e2e && step upgrade run_specs "../long/upgrade$suffix" "../long/mixed$suffix"
 }
 
-# Builds its optimized program, E2E_RELEASED, unless that exists. The first build takes about 25 minutes.
-build_last_release() {
-  local sources=$TOOLS/released/$LAST_RELEASE
+program_of_release() {
+  echo "$TOOLS/released/$1/target/release/headwater"
+}
+
+# build_release COMMIT: builds its optimized program, E2E_RELEASED, unless that exists. That takes about 25 minutes.
+build_release() {
+  local sources=$TOOLS/released/$1
   [[ -x $E2E_RELEASED ]] && return
-  mkdir -p "$sources" && git archive "$LAST_RELEASE" | tar -x -C "$sources" &&
+  mkdir -p "$sources" && git archive "$1" | tar -x -C "$sources" &&
     (cd "$sources" && CARGO_TARGET_DIR=target cargo build --locked --release --package headwater)
 }
 
-export E2E_RELEASED=${E2E_RELEASED:-$TOOLS/released/$LAST_RELEASE/target/release/headwater}
+export E2E_RELEASED=${E2E_RELEASED:-$(program_of_release "$LAST_RELEASE")}

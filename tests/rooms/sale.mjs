@@ -30,26 +30,30 @@ async function acceptedPerSecond(binary, more) {
   }
 }
 
+const mean = (values) => values.reduce((sum, value) => sum + value) / values.length;
+
 async function measureBids() {
-  const cases = [
-    ['the last release', process.env.E2E_RELEASED, []],
-    ['this build, with signatures', BINARY, []],
-    ['this build, in a sale', BINARY, ['--sale']],
+  const kinds = [
+    { name: 'plain lots', options: [], released: [], current: [] },
+    { name: 'by the rules of a sale', options: ['--sale'], released: [], current: [] },
   ];
-  const rates = cases.map(() => []);
+  const binaries = { released: process.env.E2E_RELEASED, current: BINARY };
   for (let round = 1; round <= ROUNDS; round += 1) {
-    // The cases take turns to go first, since a shared machine's speed drifts.
-    for (const index of cases.map((_, at) => (at + round) % cases.length)) {
-      rates[index].push(await acceptedPerSecond(...cases[index].slice(1)));
+    // The builds take turns to go first, since a shared machine's speed drifts.
+    const order = round % 2 === 1 ? ['released', 'current'] : ['current', 'released'];
+    for (const kind of kinds) {
+      for (const build of order) kind[build].push(await acceptedPerSecond(binaries[build], kind.options));
+      console.log(`round ${round}, ${kind.name}: ${compare(kind.current.at(-1), kind.released.at(-1))}`);
     }
-    console.log(`round ${round}: ${rates.map((all) => Math.round(all.at(-1))).join(', ')} accepted bids a second`);
   }
-  const means = rates.map((all) => all.reduce((sum, rate) => sum + rate) / ROUNDS);
-  for (const [index, [name]] of cases.entries()) {
-    console.log(
-      `${name}: ${Math.round(means[index])} a second, ${(means[index] / means[0]).toFixed(2)} of the release's`,
-    );
+  for (const { name, current, released } of kinds) {
+    console.log(`mean of ${ROUNDS} rounds, ${name}: ${compare(mean(current), mean(released))}`);
   }
+}
+
+function compare(current, released) {
+  const ratio = (current / released).toFixed(3);
+  return `${Math.round(current)} accepted bids a second, ${ratio} of the last release's ${Math.round(released)}`;
 }
 
 /** From the request for the page until its button has the amount, with an empty cache. */

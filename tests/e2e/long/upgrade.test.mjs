@@ -1,99 +1,218 @@
-// The last release runs on its own data, and is replaced node by node while bids go on. Then the old room has a sale.
+// The last release runs on its own data, with a sale under way, and is replaced node by node while bids go on.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { test } from 'node:test';
+import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BINARY, ROOT } from '../lib/node.mjs';
-import { call, must } from '../lib/operator.mjs';
+import { must } from '../lib/operator.mjs';
 import { Program } from '../lib/processes.mjs';
 import { Caller, verify } from '../lib/sale-api.mjs';
 import { scratchFolder } from '../lib/services.mjs';
 import { until } from '../lib/wait.mjs';
 
-const ROOM = 'auction/lot-7';
+const BINARIES = { old: process.env.E2E_RELEASED, new: BINARY };
 const FIXTURES = path.join(ROOT, 'tests/fixtures');
-const OLD_LOG = fs.readFileSync(path.join(FIXTURES, 'room-log-1.ndjson'), 'utf8');
-/** The certificates in the data were valid on this day. */
-const CLOCK = {
+const TIMEOUT_MS = 60_000;
+const ENV = {
+  // The certificates in the data were valid at this time.
   LD_PRELOAD: `/usr/lib/${os.machine()}-linux-gnu/faketime/libfaketimeMT.so.1`,
-  FAKETIME: `-${Math.floor((Date.now() - Date.parse('2026-12-28')) / 1000)}`,
+  FAKETIME: `-${Math.floor((Date.now() - Date.parse('2027-01-04T16:00Z')) / 1000)}`,
   FAKETIME_DONT_FAKE_MONOTONIC: '1',
+  // Only openraft says when it installs a snapshot.
+  RUST_LOG: 'info,openraft=off,openraft::core::sm=info',
 };
-const TERMS = { currency: 'EUR', increments: [{ from: 0, step: 1_000 }] };
-const SETTING = ['PUT settings/play.rules/slow', { streams: 'slow', target_latency: '3s' }];
+/** The open lots of the data. Every bid of this test is above the maximum of 30000 in the sale. */
+const SALE = { room: 'auction/spring', lot: '1', oldLog: 'room-log-2-sale.ndjson', receipts: [] };
+const PLAIN = { room: 'auction/plain', lot: '7', oldLog: 'room-log-2-plain.ndjson', receipts: [] };
+const FIRST_AMOUNT = 40_000;
+const STEP = 2_000;
 
 const folder = scratchFolder();
-const nodes = ['eu-1', 'eu-2', 'eu-3', 'us-1'].map((name, index) => ({
-  name,
-  url: `http://127.0.0.${index + 1}:8080`,
-}));
-const at = ({ url }, claims) => new Caller(url, ROOM, { play: ROOM, ...claims });
-const ready = (node) => until(`${node.name} is ready`, async () => (await fetch(`${node.url}/readyz`)).ok, 60_000);
 
-function launch(node, binary) {
-  const log = `upgrade-${node.name}-${binary === BINARY ? 'new' : 'old'}`;
-  node.program = new Program(log, 'env', ['-C', folder, binary, 'serve', '-c', `${node.name}.toml`], CLOCK);
+/** A node with its configuration and data in `folder`. */
+class Node {
+  #starts = 0;
+
+  constructor(name, host) {
+    this.name = name;
+    this.ip = `127.0.0.${host}`;
+    this.url = `http://${this.ip}:8080`;
+  }
+
+  /** Starts the `old` or the `new` release, and waits until it is ready. */
+  async start(release, ...more) {
+    this.release = release;
+    this.#starts += 1;
+    const command = ['-C', folder, BINARIES[release], 'serve', '-c', `${this.name}.toml`, ...more];
+    this.program = new Program(`upgrade-${this.name}-${this.#starts}-${release}`, 'env', command, ENV);
+    await until(`${this.name} is ready`, async () => (await fetch(`${this.url}/readyz`)).ok, TIMEOUT_MS);
+  }
+
+  async restart(release) {
+    await this.program.stop();
+    await this.start(release);
+  }
+
+  status() {
+    return must(this, null, 'GET cluster');
+  }
+
+  caller(room, claims) {
+    return new Caller(this.url, room, { play: room, ...claims });
+  }
+
+  logOf(room) {
+    return this.caller(room, { api: true }).must('GET', 'log');
+  }
 }
 
-/** Bids on the old lot 7 at one node after another, each time until there is a receipt. */
-async function keepBidding(receipts, signal) {
-  for (let turn = 0; !signal.aborted; turn += 1) {
-    const amount = 10_000 * (receipts.length + 1);
-    const bidder = at(nodes[turn % nodes.length], { sub: `bidder-${receipts.length % 2}`, name: 'A', room: 'bid' });
-    const answer = await bidder.send({ kind: 'bid', id: amount, lot: '7', amount }).catch(() => null);
+const origins = ['eu-1', 'eu-2', 'eu-3'].map((name, index) => new Node(name, index + 1));
+const relay = new Node('us-1', 4);
+const nodes = [...origins, relay];
+const biddingEnds = new AbortController();
+let bidding;
+
+/** Bids at one node after another, each time until there is a receipt. */
+async function keepBidding({ room, lot, receipts }) {
+  for (let turn = 0; !biddingEnds.signal.aborted; turn += 1) {
+    const amount = FIRST_AMOUNT + STEP * receipts.length;
+    const bidder = nodes[turn % nodes.length].caller(room, { sub: `bidder-${receipts.length % 2}`, room: 'bid' });
+    // A node that is being replaced does not answer.
+    const answer = await bidder.send({ kind: 'bid', id: `bid-${amount}`, lot, amount }).catch(() => null);
     if (answer?.kind === 'receipt') receipts.push(answer);
     await sleep(100);
   }
 }
 
-test('a cluster is upgraded under bids, and then runs a sale in its old room', async (t) => {
-  execFileSync('tar', ['xzf', path.join(FIXTURES, 'cluster-data-2.tar.gz'), '-C', folder]);
-  nodes.forEach((node) => launch(node, process.env.E2E_RELEASED));
-  const [receipts, done] = [[], new AbortController()];
-  t.after(() => Promise.all([done.abort(), ...nodes.map(({ program }) => program.kill())]));
-  await Promise.all(nodes.map(ready));
-  const bidding = keepBidding(receipts, done.signal);
-  const clerk = at(nodes[0], { sub: 'cleo', room: 'clerk' });
-  for (const node of [nodes[0], nodes[3], nodes[1], nodes[2]]) {
-    if (node !== nodes[0]) assert.equal((await clerk.api('PUT', 'sale', TERMS)).json.reason, 'too-old');
-    if (node !== nodes[0]) {
-      assert.equal((await call(nodes[0], null, ...SETTING)).json.type, 'older-node');
-      await must(nodes[0], null, 'POST node/reload');
-    }
-    await node.program.stop();
-    launch(node, BINARY);
-    await ready(node);
-    const enough = receipts.length + 12;
-    await until(`bids go on after ${node.name}`, () => receipts.length >= enough, 60_000);
+/** Waits for three more bids at each node, in both rooms. */
+async function bidsGoOn() {
+  for (const { room, receipts } of [SALE, PLAIN]) {
+    const enough = receipts.length + 3 * nodes.length;
+    await until(`bids go on in ${room}`, () => receipts.length >= enough, TIMEOUT_MS);
   }
-  await must(nodes[0], null, ...SETTING);
-  assert.equal((await must(nodes[2], null, 'GET audit?operation=reloadNode,putSetting')).entries.length, 4);
-  await clerk.must('PUT', 'sale', TERMS);
-  await clerk.must('POST', 'lots', 'lot,title,start,reserve\n101,Clock,100,150\n');
-  const ann = at(nodes[3], { sub: 'ann', room: 'bid' });
-  const maximum = await ann.send({ kind: 'max-bid', lot: '101', amount: 50_000 });
-  await clerk.must('POST', 'lots/101/open');
-  await clerk.must('POST', 'lots/101/bids', { source: 'floor', amount: 20_000 });
-  await clerk.hammer('101');
-  done.abort();
-  await bidding;
-  await clerk.must('POST', 'lots/7/close');
-  assert.match(await clerk.must('GET', 'results.csv'), /101,Clock,sold,ann,,max,210\.00/);
+}
 
+/** The leader, once all origins are up and name the same one. */
+function findLeader() {
+  const agreed = async () => {
+    const views = await Promise.all(origins.map((origin) => origin.status()));
+    const listed = views.flatMap((view) => view.nodes);
+    const leaders = new Set(listed.filter(({ leader }) => leader).map(({ name }) => name));
+    const isSettled = leaders.size === 1 && listed.every(({ state }) => state === 'up');
+    return isSettled && origins.find(({ name }) => leaders.has(name));
+  };
+  return until('the origins agree on a leader', agreed, TIMEOUT_MS);
+}
+
+/** Has the leader hand over to `successor`: a draining origin does not lead. */
+async function handOverTo(successor) {
+  const leader = await findLeader();
+  const third = origins.find((origin) => origin !== leader && origin !== successor);
+  await must(leader, null, `PUT cluster/nodes/${third.name}/drain`);
+  await must(leader, null, `PUT cluster/nodes/${leader.name}/drain`);
+  const leads = async () => {
+    const { leader: id, this: own } = await successor.status();
+    return id === own;
+  };
+  await until(`${successor.name} leads`, leads, TIMEOUT_MS);
+  for (const { name } of [leader, third]) await must(successor, null, `DELETE cluster/nodes/${name}/drain`);
+  assert.equal(await findLeader(), successor);
+}
+
+/** Adds an origin for a while. The log's start is purged, so the leader must send it a snapshot. */
+async function checkSnapshotFor(t, release, host) {
+  const leader = await findLeader();
+  assert.notEqual(leader.release, release);
+  const joiner = new Node(`eu-${host}`, host);
+  const config = fs.readFileSync(path.join(folder, 'eu-1.toml'), 'utf8');
+  const own = config.replaceAll('eu-1', joiner.name).replace('bind = "127.0.0.1"', `bind = "${joiner.ip}"`);
+  fs.writeFileSync(path.join(folder, `${joiner.name}.toml`), own);
+  const { token } = await must(leader, null, 'POST cluster/join-tokens', {});
+  t.after(() => joiner.program.kill());
+  await joiner.start(release, '--join', `${leader.ip}:4443`, '--join-token', token);
+  const votes = async () => (await leader.status()).nodes.some(({ name, voter }) => name === joiner.name && voter);
+  await until(`${joiner.name} votes`, votes, TIMEOUT_MS);
+  assert.match(joiner.program.log(Infinity), /install complete snapshot/);
+
+  const logAtLeader = await leader.logOf(SALE.room);
+  assert.ok((await joiner.logOf(SALE.room)).startsWith(logAtLeader));
   assert.deepEqual(
-    receipts.filter(({ accepted }) => !accepted),
-    [],
+    await must(joiner, null, 'GET settings/auth.users'),
+    await must(leader, null, 'GET settings/auth.users'),
   );
-  const logs = await Promise.all(nodes.map((node) => at(node, { api: true }).must('GET', 'log')));
-  assert.ok(logs.every((log) => log === logs[0] && log.startsWith(OLD_LOG)));
-  assert.match(verify(OLD_LOG), /25 entries, the last with hash f962cd48da5f/);
+  const reserved = await joiner.caller(SALE.room, { sub: 'cleo', room: 'clerk' }).must('GET', 'lots/3');
+  assert.equal(reserved.reserve, 36_000);
+  assert.equal(await findLeader(), leader, 'the snapshot came from the other release');
+
+  await must(leader, null, `DELETE cluster/nodes/${joiner.name}`);
+  await joiner.program.stop();
+}
+
+before(async () => {
+  for (const archive of ['cluster-data-3', 'recordings-2']) {
+    execFileSync('tar', ['xzf', path.join(FIXTURES, `${archive}.tar.gz`), '-C', folder]);
+  }
+  await Promise.all(nodes.map((node) => node.start('old')));
+  bidding = Promise.all([SALE, PLAIN].map(keepBidding));
+});
+
+after(() => {
+  biddingEnds.abort();
+  return Promise.all(nodes.map(({ program }) => program.kill()));
+});
+
+test('an old leader replicates to a new origin, and sends a snapshot to another', async (t) => {
+  const leader = await findLeader();
+  await origins.find((origin) => origin !== leader).restart('new');
+  await bidsGoOn();
+  await checkSnapshotFor(t, 'new', 5);
+});
+
+test('it hands over to the new origin, which replicates to old ones and sends one a snapshot', async (t) => {
+  await handOverTo(origins.find(({ release }) => release === 'new'));
+  await bidsGoOn();
+  await checkSnapshotFor(t, 'old', 6);
+});
+
+test('the new leader hands over to an old origin, which a new relay follows', async () => {
+  await handOverTo(origins.find(({ release }) => release === 'old'));
+  await relay.restart('new');
+  await bidsGoOn();
+});
+
+test('when the leader dies, an old and a new origin elect one of them', async () => {
+  const leader = await findLeader();
+  assert.equal(leader.release, 'old');
+  await leader.program.kill();
+  await bidsGoOn();
+  await leader.start('new');
+});
+
+test('after the last origin, the sale goes on, and every bid is in the logs', async () => {
+  await origins.find(({ release }) => release === 'old').restart('new');
+  await bidsGoOn();
+  biddingEnds.abort();
+  await bidding;
+
+  const clerk = relay.caller(SALE.room, { sub: 'cleo', room: 'clerk' });
+  const sold = await clerk.hammer(SALE.lot);
+  assert.equal(sold.accepted, true);
+  await clerk.must('POST', 'lots/2/open');
+  const { leader, price } = await clerk.must('GET', 'lots/2');
+  assert.deepEqual({ leader, price }, { leader: '27', price: 20_000 }, 'the old maximums bid');
   assert.match(verify(await clerk.must('GET', 'log?private=1')), /follows the rules/);
-  const [forBidders, keys] = [(await ann.read('log')).text, (await ann.request('GET', '/rooms/-/keys')).json];
-  assert.ok(!forBidders.includes('paddle-9'));
-  verify(forBidders, { receipts });
-  verify(forBidders, { receipts: [maximum, receipts.at(-1)], keys });
-  console.log(`${receipts.length} bids during the upgrade, all in the log`);
+
+  const keys = (await clerk.request('GET', '/rooms/-/keys')).json;
+  for (const { room, oldLog, receipts } of [SALE, PLAIN]) {
+    const refused = receipts.filter(({ accepted }) => !accepted);
+    assert.deepEqual(refused, []);
+    const [log, ...others] = await Promise.all(nodes.map((node) => node.logOf(room)));
+    assert.ok(log.startsWith(fs.readFileSync(path.join(FIXTURES, oldLog), 'utf8')), room);
+    for (const other of others) assert.equal(other, log, room);
+    verify(log, { receipts, keys });
+    console.log(`${room}: ${receipts.length} bids during the upgrade, all in the log`);
+  }
 });
