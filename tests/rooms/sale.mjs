@@ -70,7 +70,8 @@ async function readyAfter(browser, url) {
 }
 
 async function measurePage(name, times) {
-  const [node, browser] = [await startNode('sale-page', { env }), await launch()];
+  const node = await startNode('sale-page', { env });
+  const browser = await launch();
   const api = '/api/v1/rooms/load/sale/-';
   const description = 'A lot’s description of ordinary length. '.repeat(8);
   const lots = Array.from({ length: 2_000 }, (_, index) => ({

@@ -52,7 +52,8 @@ async function keepBidding(receipts, signal) {
 test('a cluster is upgraded under bids, and then runs a sale in its old room', async (t) => {
   execFileSync('tar', ['xzf', path.join(FIXTURES, 'cluster-data-2.tar.gz'), '-C', folder]);
   nodes.forEach((node) => launch(node, process.env.E2E_RELEASED));
-  const [receipts, done] = [[], new AbortController()];
+  const receipts = [];
+  const done = new AbortController();
   t.after(() => Promise.all([done.abort(), ...nodes.map(({ program }) => program.kill())]));
   await Promise.all(nodes.map(ready));
   const bidding = keepBidding(receipts, done.signal);
@@ -91,7 +92,8 @@ test('a cluster is upgraded under bids, and then runs a sale in its old room', a
   assert.ok(logs.every((log) => log === logs[0] && log.startsWith(OLD_LOG)));
   assert.match(verify(OLD_LOG), /25 entries, the last with hash f962cd48da5f/);
   assert.match(verify(await clerk.must('GET', 'log?private=1')), /follows the rules/);
-  const [forBidders, keys] = [(await ann.read('log')).text, (await ann.request('GET', '/rooms/-/keys')).json];
+  const forBidders = (await ann.read('log')).text;
+  const keys = (await ann.request('GET', '/rooms/-/keys')).json;
   assert.ok(!forBidders.includes('paddle-9'));
   verify(forBidders, { receipts });
   verify(forBidders, { receipts: [maximum, receipts.at(-1)], keys });
