@@ -21,6 +21,8 @@ export class Cluster {
   broadcasts = new Map();
   /** How far the nodes' clocks are ahead of the page's. */
   clockAheadMs = 0;
+  /** Members that a test adds to every stream's status, such as `has_ads`. */
+  status = {};
 
   /** `standby` is `[webrtc] standby`, and `replaces` is `[ingest] policy = "replace"`. */
   constructor(network, { nodes = 1, needsTokens = false, standby = false, replaces = false } = {}) {

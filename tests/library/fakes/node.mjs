@@ -100,6 +100,7 @@ export class FakeNode {
       has_ads: false,
       publisher: action === 'publish' ? this.#describePublisher(stream) : null,
       nodes: query.nodes && cluster.nodes.map((node) => this.#describeNode(node)),
+      ...cluster.status,
     };
   }
 

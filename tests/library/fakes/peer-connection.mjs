@@ -89,6 +89,8 @@ export class FakePeerConnection extends EventTarget {
   localDescription = null;
   /** Set by a test: its packets are dropped, as after a change of network, but those of a new connection pass. */
   isPathLost = false;
+  /** Its data channel, on which a test may deliver messages. */
+  channel = null;
   #network;
   #stack;
   #transport = Object.assign(new EventTarget(), { state: 'new' });
@@ -121,7 +123,8 @@ export class FakePeerConnection extends EventTarget {
   }
 
   createDataChannel() {
-    return Object.assign(new EventTarget(), { readyState: 'connecting' });
+    this.channel = Object.assign(new EventTarget(), { readyState: 'connecting' });
+    return this.channel;
   }
 
   async createOffer() {

@@ -21,6 +21,13 @@ export class Viewer {
     return Math.max(...times.slice(1).map((time, index) => time - times[index]));
   }
 
+  /** A list that gets the `detail` of each further event of this type. */
+  collect(type) {
+    const details = [];
+    this.player.addEventListener(type, ({ detail }) => details.push(detail));
+    return details;
+  }
+
   reaches(state, withinMs) {
     return this.#clock.until(`the player is ${state}`, () => this.player.state === state, withinMs);
   }
