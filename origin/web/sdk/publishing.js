@@ -4,7 +4,7 @@ import { AUDIO_PROFILES, ENCODING_DEFAULTS } from './encodings.js';
 import { Origins } from './origins.js';
 import { PublisherError, explainCapture, explainPublishing } from './publisher-errors.js';
 import { Reconnection } from './reconnection.js';
-import { Servers, baseOf } from './servers.js';
+import { serversFor } from './servers.js';
 import { parseSource } from './source.js';
 import { Token } from './token.js';
 import { Strain, UplinkStats } from './uplink-stats.js';
@@ -300,8 +300,7 @@ export class Publisher extends PublisherBase {
       token.ready(signal, (reason) => this.#fail(new PublisherError('no-token', reason), 'reconnecting'));
     await awaitToken();
     if (signal.aborted) return;
-    const given = (options.servers ?? []).map((one) => baseOf(one)).filter((one) => one !== null);
-    const origins = new Origins(new Servers(base, given), stream, token);
+    const origins = new Origins(serversFor(base, options.servers), stream, token);
     const onLive = () => {
       this.error = null;
       this.#setState('live');

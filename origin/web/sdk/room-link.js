@@ -3,7 +3,7 @@ import { PlayerError, explain } from './errors.js';
 import { present } from './renewal.js';
 import { DENIED, hasStatus, json, withQuery } from './request.js';
 import { Route } from './route.js';
-import { Servers, baseOf } from './servers.js';
+import { serversFor } from './servers.js';
 import { parseSource, randomId } from './source.js';
 import { StreamStatus } from './status.js';
 import { Token } from './token.js';
@@ -131,10 +131,7 @@ export class RoomLink {
     const awaitToken = () => this.#token.ready(signal, (reason) => this.#report(new PlayerError('no-token', reason)));
     await awaitToken();
     if (signal.aborted) return;
-    const servers = new Servers(
-      base,
-      (options.servers ?? []).map((one) => baseOf(one)).filter((one) => one !== null),
-    );
+    const servers = serversFor(base, options.servers);
     const route = new Route(servers);
     this.#route = route;
     route.start();

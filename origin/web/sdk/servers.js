@@ -101,6 +101,16 @@ export class Servers {
 }
 
 /**
+ * The nodes of a client whose address names `home`.
+ * @param {string} home
+ * @param {string[]} [given] the option `servers`; those that the page cannot use are left out
+ */
+export function serversFor(home, given) {
+  const bases = (given ?? []).map((text) => baseOf(text)).filter((base) => base !== null);
+  return new Servers(home, bases);
+}
+
+/**
  * Whether the node answers `/healthz` in time. Concurrent callers share one probe.
  * @param {Server} server
  * @param {number} timeoutMs

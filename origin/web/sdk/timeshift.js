@@ -49,6 +49,11 @@ export class Timeshift {
     this.#status = status;
   }
 
+  /** Whether `src` names a recording or a clip. */
+  get isRecorded() {
+    return this.selection !== null;
+  }
+
   get isLive() {
     return !this.selection && this.position === null;
   }

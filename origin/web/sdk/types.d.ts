@@ -1,9 +1,15 @@
 // Types of the library's JSDoc. This file is not served.
+import type { DataFeed } from './data.js';
 import type { PlayerError } from './errors.js';
 import type { Hold } from './hold.js';
 import type { KIT } from './kit.js';
+import type { Notices } from './notices.js';
+import type { Paywall } from './paywall.js';
+import type { PlaybackState } from './playback-state.js';
+import type { Reports } from './reports.js';
 import type { Route } from './route.js';
 import type { StreamStatus } from './status.js';
+import type { Timeshift } from './timeshift.js';
 import type { Token } from './token.js';
 
 /** Listeners that know each event's `detail`. */
@@ -264,6 +270,27 @@ export interface PlayerEvents {
   'replay-data': DataEvent;
   ad: { event: string; id: string; ad: Ad };
   report: PlayerStats & { cmcd: string };
+}
+
+/** Fires one of a player's events. */
+export type Emit = <Type extends keyof PlayerEvents>(type: Type, detail: PlayerEvents[Type]) => void;
+
+/** What a player, its playback and its runs share. Each lasts as long as the player. */
+export interface PlayerParts {
+  video: HTMLVideoElement;
+  /** The current options. */
+  options: PlayerOptions;
+  token: Token;
+  /** What the node says about the stream. */
+  status: StreamStatus;
+  /** What the page and the viewer are told. */
+  state: PlaybackState;
+  timeshift: Timeshift;
+  hold: Hold;
+  feed: DataFeed;
+  paywall: Paywall;
+  notices: Notices;
+  reports: Reports;
 }
 
 /** What the engines need of their player. */

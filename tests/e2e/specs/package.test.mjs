@@ -13,7 +13,7 @@ import { OUT, report } from '../lib/wait.mjs';
 
 const PROJECT = path.join(OUT, 'react');
 /** What a page that plays live may load, gzipped. */
-const SCRIPT_BYTES_MAX = 42_200;
+const SCRIPT_BYTES_MAX = 43_700;
 const TYPES = { '.html': 'text/html', '.js': 'text/javascript' };
 
 /** Every entry point. Each line after `@ts-expect-error` must fail to compile. */

@@ -1,3 +1,26 @@
+declare class DataFeed {
+	/** @param {(event: DataEvent) => void} onEvent */
+	constructor(onEvent: (event: DataEvent) => void);
+	/**
+	 * All that have arrived, with captions and with each repeat of the state.
+	 * @type {EventMessage[]}
+	 */
+	history: EventMessage[];
+	/** @type {Record<string, any>} */
+	data: Record<string, any>;
+	/** @param {EventMessage[]} messages */
+	add(messages: EventMessage[]): void;
+	/**
+	 * After a jump in time: the next frame counts as the first.
+	 * @param {EventMessage[]} history what still holds there
+	 */
+	restart(history?: EventMessage[]): void;
+	/** Tells the page that all state is gone. */
+	clear(): void;
+	/** @param {number} time the capture time on screen */
+	advance(time: number): void;
+	#private;
+}
 declare const MESSAGES: {
 	"bad-address": string;
 	"insecure-source": string;
@@ -586,6 +609,323 @@ declare class StreamStatus {
 	}, signal: AbortSignal): Promise<void>;
 	#private;
 }
+declare class Captions {
+	/** @param {Sports} sports */
+	constructor(sports: Sports);
+	/** @type {CaptionTrack[]} */
+	tracks: CaptionTrack[];
+	/**
+	 * The track that is shown.
+	 * @type {string | null}
+	 */
+	chosen: string | null;
+	toggle(): void;
+	update(): void;
+	/** They go with the audio, which stays live during a replay. */
+	show(): void;
+	#private;
+}
+declare class Angles {
+	/** @param {Sports} sports */
+	constructor(sports: Sports);
+	/** @returns {string[]} */
+	get streams(): string[];
+	/** The camera on screen. @returns {string} */
+	get shown(): string;
+	/** @returns {string} */
+	get chosen(): string;
+	/** @returns {HTMLVideoElement} */
+	get video(): HTMLVideoElement;
+	/** @param {string} angle a stream's name, or its last part */
+	streamOf(angle: string): string;
+	update(): void;
+	#private;
+}
+declare class Replay {
+	/** @param {Sports} sports */
+	constructor(sports: Sports);
+	/** @type {RunningReplay | null} */
+	running: RunningReplay | null;
+	/**
+	 * Resolves with whether it has begun. One that is running stays until then.
+	 * @param {ReplayOptions} options
+	 */
+	start(options?: ReplayOptions): Promise<boolean>;
+	end(): void;
+	/** Keeps whichever camera is live in the corner. */
+	placeLive(): void;
+	#private;
+}
+/** By a control's name, a state or an error's code. `{…}` stands for a value. */
+export const PLAYER_TEXTS: {
+	"bad-address": string;
+	"insecure-source": string;
+	"token-required": string;
+	"token-expired": string;
+	"token-invalid": string;
+	"no-token": string;
+	"not-allowed": string;
+	"access-unavailable": string;
+	"payment-required": string;
+	"no-licence": string;
+	kicked: string;
+	unsupported: string;
+	"not-live": string;
+	"stream-ended": string;
+	"no-recording": string;
+	"no-rewind": string;
+	"no-replay": string;
+	"no-angle": string;
+	unreachable: string;
+	"media-unreachable": string;
+	overloaded: string;
+	"playback-failed": string;
+	"autoplay-blocked": string;
+	"slow-connection": string;
+	"wrong-clock": string;
+	"no-answer": string;
+	"not-connected": string;
+	connecting: string;
+	reconnecting: string;
+	buffering: string;
+	paused: string;
+	away: string;
+	player: string;
+	video: string;
+	recording: string;
+	start: string;
+	play: string;
+	pause: string;
+	replay: string;
+	mute: string;
+	unmute: string;
+	muted: string;
+	unmuted: string;
+	"audio-on": string;
+	"audio-only": string;
+	volume: string;
+	live: string;
+	latency: string;
+	"go-live": string;
+	time: string;
+	behind: string;
+	elapsed: string;
+	language: string;
+	captions: string;
+	"captions-off": string;
+	angle: string;
+	replaying: string;
+	"end-replay": string;
+	quality: string;
+	auto: string;
+	"auto-highest": string;
+	"auto-connection": string;
+	"auto-chosen": string;
+	pip: string;
+	"leave-pip": string;
+	fullscreen: string;
+	"leave-fullscreen": string;
+	pay: string;
+	ad: string;
+	"ad-link": string;
+};
+export type PlayerTexts = typeof PLAYER_TEXTS;
+type Translate = (key: keyof PlayerTexts, values?: Record<string, string | number>) => string;
+declare class SportsMenus {
+	/** @param {Sports} sports */
+	constructor(sports: Sports);
+	/**
+	 * @param {HTMLElement} host
+	 * @param {HTMLElement} place in the bar
+	 * @param {Translate} text
+	 */
+	show(host: HTMLElement, place: HTMLElement, text: Translate): void;
+	#private;
+}
+declare class Sports {
+	/**
+	 * @param {Player} player
+	 * @param {Kit} kit
+	 * @param {DataFeed} feed
+	 * @param {Pick<EngineContext, 'status' | 'token' | 'options'>} shared
+	 */
+	constructor(player: Player, kit: Kit, feed: DataFeed, shared: Pick<EngineContext, "status" | "token" | "options">);
+	/** @type {Captions} */
+	captions: Captions;
+	/** @type {Angles} */
+	angles: Angles;
+	/** @type {Replay} */
+	replay: Replay;
+	/** @type {SportsMenus} */
+	menus: SportsMenus;
+	/** How often the player's own video has jumped in time. */
+	jumps: number;
+	/** The capture time from which it has played without one. */
+	playedFrom: number;
+	player: Player;
+	kit: {
+		Adaptation: typeof Adaptation;
+		Archive: typeof Archive;
+		Downloads: typeof Downloads;
+		Licences: typeof Licences;
+		PlayerError: typeof PlayerError;
+		RecordedEngine: typeof RecordedEngine;
+		Track: typeof Track;
+		TrackBuffer: typeof TrackBuffer;
+	};
+	feed: DataFeed;
+	shared: Pick<EngineContext, "options" | "status" | "token">;
+	stream: string;
+	/** Whether the player must show nothing over its own video. */
+	get isBlocked(): boolean;
+	/** Follows the player's state and the viewer's choices. */
+	update(): void;
+	/**
+	 * @param {number} captured
+	 * @param {number} shownAt a `performance.now()`
+	 */
+	onFrame(captured: number, shownAt: number): void;
+	get standsStill(): boolean;
+	/** The capture time that the player's own video shows at a `performance.now()`. */
+	shownAt(at?: number): number;
+	/**
+	 * @template {keyof PlayerEvents} Type
+	 * @param {Type} type
+	 * @param {PlayerEvents[Type]} detail
+	 */
+	emit<Type extends keyof PlayerEvents>(type: Type, detail: PlayerEvents[Type]): void;
+	/**
+	 * Like `emit`, unless the last one said the same.
+	 * @template {keyof PlayerEvents} Type
+	 * @param {Type} type
+	 * @param {PlayerEvents[Type]} detail
+	 */
+	announce<Type extends keyof PlayerEvents>(type: Type, detail: PlayerEvents[Type]): void;
+	/**
+	 * Reports a problem that does not interrupt playback.
+	 * @param {'no-angle' | 'no-replay'} code
+	 * @param {unknown} cause
+	 */
+	notify(code: "no-angle" | "no-replay", cause: unknown): void;
+	#private;
+}
+declare const Player_base: new () => Emitter<PlayerEvents>;
+/** Plays a stream, a recording or a clip on a video element. */
+export class Player extends Player_base {
+	/**
+	 * @param {HTMLVideoElement} video
+	 * @param {PlayerOptions} options
+	 */
+	constructor(video: HTMLVideoElement, options: PlayerOptions);
+	/** @type {PlayerState} */
+	state: PlayerState;
+	/** What to tell the viewer about the state. */
+	message: string;
+	/**
+	 * The last error, until playback resumes.
+	 * @type {PlayerError | null}
+	 */
+	error: PlayerError | null;
+	/**
+	 * Milliseconds from capture to screen.
+	 * @type {number | null}
+	 */
+	latency: number | null;
+	/**
+	 * The video's layers or renditions, largest first.
+	 * @type {Quality[]}
+	 */
+	qualities: Quality[];
+	/** @type {Route | null} */
+	route: Route | null;
+	/**
+	 * Captions, angles and replays. Their script is loaded when they are first needed.
+	 * @type {Sports | null}
+	 */
+	sports: Sports | null;
+	video: HTMLVideoElement;
+	/** The ad on screen, with the element that plays it. */
+	get ad(): {
+		video: HTMLVideoElement;
+		duration_ms: number;
+		hls: string | null;
+		mp4: string | null;
+		link: string | null;
+		trackers: [
+			string,
+			string
+		][];
+	} | null;
+	/** Tells the ad server that the viewer has followed the `link` of the ad on screen. */
+	reportAdClick(): void;
+	get running(): boolean;
+	/** The capture time of the frame on screen, in milliseconds since 1970 by the stream's clock. */
+	get mediaTime(): number | null;
+	/** Whether `src` is a recording or a clip. */
+	get recorded(): boolean;
+	/** False for a recording, and while the viewer has gone back. */
+	get live(): boolean;
+	/** The capture times that `seek` reaches; null if there are none, or until they are known. */
+	get seekable(): TimeRange | null;
+	/** Like `mediaTime`, but a seek changes it at once. */
+	get position(): number | null;
+	/** The audio languages to choose from. */
+	get languages(): string[];
+	set language(language: string | null);
+	/** The audio language. One that the stream lacks is remembered, and its default plays. */
+	get language(): string | null;
+	/** The newest state of each track, as of the frame on screen. */
+	get data(): Record<string, any>;
+	/** @param {string | null} captions */
+	set captions(captions: string | null);
+	/**
+	 * The captions to show: a language, a channel such as `CC1`, empty for the first, or `off`.
+	 * @returns {string}
+	 */
+	get captions(): string;
+	set angle(angle: string | null);
+	/** The chosen camera: one of the stream's angles, or null for the stream itself. */
+	get angle(): string | null;
+	/**
+	 * Shows a moment again, while live goes on in a corner. Resolves with whether it has begun.
+	 * @param {ReplayOptions} [options] by default the last ten seconds
+	 */
+	replay(options?: ReplayOptions): Promise<boolean>;
+	/** The stream's clock, in milliseconds since 1970. */
+	get time(): number;
+	/** @returns {PlayerStats} */
+	get stats(): PlayerStats;
+	set quality(quality: string);
+	/** `auto`, or the highest resolution to play, such as `360p`. */
+	get quality(): string;
+	/**
+	 * A fresh one of the same subject prolongs the session. A player that was refused starts again.
+	 * @param {TokenSource} token
+	 */
+	set token(token: TokenSource);
+	/** @returns {string | null} */
+	get token(): string | null;
+	/** Gets a recording's `seekable` and `languages` without playing it. One that is missing is an `error` event. */
+	preload(): Promise<void>;
+	/** The address of a live stream's newest keyframe, or of a recording's first frame; null if there is none. */
+	thumbnail(): Promise<string | null>;
+	/**
+	 * Goes to the nearest time in `seekable`. The last seconds of a live stream mean live.
+	 * @param {number | Date | string} time a capture time, like `mediaTime`
+	 */
+	seek(time: number | Date | string): void;
+	/** Returns to live, by the protocol that played before. */
+	goLive(): void;
+	/** Starts, or resumes after a pause. A recording that has ended starts again. */
+	play(): void;
+	/** Keeps the last frame on screen. A live stream is disconnected, and resumes live. */
+	pause(): void;
+	/** Disconnects, and clears the screen. */
+	stop(): void;
+	/** Asks the node for `qualities` again, as when a menu opens. */
+	refreshQualities(): Promise<void>;
+	#private;
+}
 interface Listens<Events> {
 	addEventListener<Type extends keyof Events & string>(type: Type, listener: (event: CustomEvent<Events[Type]>) => void, options?: boolean | AddEventListenerOptions): void;
 	removeEventListener<Type extends keyof Events & string>(type: Type, listener: (event: CustomEvent<Events[Type]>) => void, options?: boolean | EventListenerOptions): void;
@@ -1028,346 +1368,6 @@ export interface Retraction {
 	lot: string;
 	/** The `seq` of each bid that no longer stands. */
 	bids: number[];
-}
-declare class Captions {
-	/** @param {Sports} sports */
-	constructor(sports: Sports);
-	/** @type {CaptionTrack[]} */
-	tracks: CaptionTrack[];
-	/**
-	 * The track that is shown.
-	 * @type {string | null}
-	 */
-	chosen: string | null;
-	toggle(): void;
-	update(): void;
-	/** They go with the audio, which stays live during a replay. */
-	show(): void;
-	#private;
-}
-declare class Angles {
-	/** @param {Sports} sports */
-	constructor(sports: Sports);
-	/** @returns {string[]} */
-	get streams(): string[];
-	/** The camera on screen. @returns {string} */
-	get shown(): string;
-	/** @returns {string} */
-	get chosen(): string;
-	/** @returns {HTMLVideoElement} */
-	get video(): HTMLVideoElement;
-	/** @param {string} angle a stream's name, or its last part */
-	streamOf(angle: string): string;
-	update(): void;
-	#private;
-}
-declare class Replay {
-	/** @param {Sports} sports */
-	constructor(sports: Sports);
-	/** @type {RunningReplay | null} */
-	running: RunningReplay | null;
-	/**
-	 * Resolves with whether it has begun. One that is running stays until then.
-	 * @param {ReplayOptions} options
-	 */
-	start(options?: ReplayOptions): Promise<boolean>;
-	end(): void;
-	/** Keeps whichever camera is live in the corner. */
-	placeLive(): void;
-	#private;
-}
-/** By a control's name, a state or an error's code. `{…}` stands for a value. */
-export const PLAYER_TEXTS: {
-	"bad-address": string;
-	"insecure-source": string;
-	"token-required": string;
-	"token-expired": string;
-	"token-invalid": string;
-	"no-token": string;
-	"not-allowed": string;
-	"access-unavailable": string;
-	"payment-required": string;
-	"no-licence": string;
-	kicked: string;
-	unsupported: string;
-	"not-live": string;
-	"stream-ended": string;
-	"no-recording": string;
-	"no-rewind": string;
-	"no-replay": string;
-	"no-angle": string;
-	unreachable: string;
-	"media-unreachable": string;
-	overloaded: string;
-	"playback-failed": string;
-	"autoplay-blocked": string;
-	"slow-connection": string;
-	"wrong-clock": string;
-	"no-answer": string;
-	"not-connected": string;
-	connecting: string;
-	reconnecting: string;
-	buffering: string;
-	paused: string;
-	away: string;
-	player: string;
-	video: string;
-	recording: string;
-	start: string;
-	play: string;
-	pause: string;
-	replay: string;
-	mute: string;
-	unmute: string;
-	muted: string;
-	unmuted: string;
-	"audio-on": string;
-	"audio-only": string;
-	volume: string;
-	live: string;
-	latency: string;
-	"go-live": string;
-	time: string;
-	behind: string;
-	elapsed: string;
-	language: string;
-	captions: string;
-	"captions-off": string;
-	angle: string;
-	replaying: string;
-	"end-replay": string;
-	quality: string;
-	auto: string;
-	"auto-highest": string;
-	"auto-connection": string;
-	"auto-chosen": string;
-	pip: string;
-	"leave-pip": string;
-	fullscreen: string;
-	"leave-fullscreen": string;
-	pay: string;
-	ad: string;
-	"ad-link": string;
-};
-export type PlayerTexts = typeof PLAYER_TEXTS;
-type Translate = (key: keyof PlayerTexts, values?: Record<string, string | number>) => string;
-declare class SportsMenus {
-	/** @param {Sports} sports */
-	constructor(sports: Sports);
-	/**
-	 * @param {HTMLElement} host
-	 * @param {HTMLElement} place in the bar
-	 * @param {Translate} text
-	 */
-	show(host: HTMLElement, place: HTMLElement, text: Translate): void;
-	#private;
-}
-declare class DataFeed {
-	/** @param {(event: DataEvent) => void} onEvent */
-	constructor(onEvent: (event: DataEvent) => void);
-	/**
-	 * All that have arrived, with captions and with each repeat of the state.
-	 * @type {EventMessage[]}
-	 */
-	history: EventMessage[];
-	/** @type {Record<string, any>} */
-	data: Record<string, any>;
-	/** @param {EventMessage[]} messages */
-	add(messages: EventMessage[]): void;
-	/**
-	 * After a jump in time: the next frame counts as the first.
-	 * @param {EventMessage[]} history what still holds there
-	 */
-	restart(history?: EventMessage[]): void;
-	/** Tells the page that all state is gone. */
-	clear(): void;
-	/** @param {number} time the capture time on screen */
-	advance(time: number): void;
-	#private;
-}
-declare class Sports {
-	/**
-	 * @param {Player} player
-	 * @param {Kit} kit
-	 * @param {DataFeed} feed
-	 * @param {Pick<EngineContext, 'status' | 'token' | 'options'>} shared
-	 */
-	constructor(player: Player, kit: Kit, feed: DataFeed, shared: Pick<EngineContext, "status" | "token" | "options">);
-	/** @type {Captions} */
-	captions: Captions;
-	/** @type {Angles} */
-	angles: Angles;
-	/** @type {Replay} */
-	replay: Replay;
-	/** @type {SportsMenus} */
-	menus: SportsMenus;
-	/** How often the player's own video has jumped in time. */
-	jumps: number;
-	/** The capture time from which it has played without one. */
-	playedFrom: number;
-	player: Player;
-	kit: {
-		Adaptation: typeof Adaptation;
-		Archive: typeof Archive;
-		Downloads: typeof Downloads;
-		Licences: typeof Licences;
-		PlayerError: typeof PlayerError;
-		RecordedEngine: typeof RecordedEngine;
-		Track: typeof Track;
-		TrackBuffer: typeof TrackBuffer;
-	};
-	feed: DataFeed;
-	shared: Pick<EngineContext, "options" | "status" | "token">;
-	stream: string;
-	/** Whether the player must show nothing over its own video. */
-	get isBlocked(): boolean;
-	/** Follows the player's state and the viewer's choices. */
-	update(): void;
-	/**
-	 * @param {number} captured
-	 * @param {number} shownAt a `performance.now()`
-	 */
-	onFrame(captured: number, shownAt: number): void;
-	get standsStill(): boolean;
-	/** The capture time that the player's own video shows at a `performance.now()`. */
-	shownAt(at?: number): number;
-	/**
-	 * @template {keyof PlayerEvents} Type
-	 * @param {Type} type
-	 * @param {PlayerEvents[Type]} detail
-	 */
-	emit<Type extends keyof PlayerEvents>(type: Type, detail: PlayerEvents[Type]): void;
-	/**
-	 * Like `emit`, unless the last one said the same.
-	 * @template {keyof PlayerEvents} Type
-	 * @param {Type} type
-	 * @param {PlayerEvents[Type]} detail
-	 */
-	announce<Type extends keyof PlayerEvents>(type: Type, detail: PlayerEvents[Type]): void;
-	/**
-	 * Reports a problem that does not interrupt playback.
-	 * @param {'no-angle' | 'no-replay'} code
-	 * @param {unknown} cause
-	 */
-	notify(code: "no-angle" | "no-replay", cause: unknown): void;
-	#private;
-}
-declare const Player_base: new () => Emitter<PlayerEvents>;
-/** Plays a stream, a recording or a clip on a video element. */
-export class Player extends Player_base {
-	/**
-	 * @param {HTMLVideoElement} video
-	 * @param {PlayerOptions} options
-	 */
-	constructor(video: HTMLVideoElement, options: PlayerOptions);
-	/** @type {PlayerState} */
-	state: PlayerState;
-	/** What to tell the viewer about the state. */
-	message: string;
-	/**
-	 * The last error, until playback resumes.
-	 * @type {PlayerError | null}
-	 */
-	error: PlayerError | null;
-	/**
-	 * Milliseconds from capture to screen.
-	 * @type {number | null}
-	 */
-	latency: number | null;
-	/**
-	 * The video's layers or renditions, largest first.
-	 * @type {Quality[]}
-	 */
-	qualities: Quality[];
-	/** @type {Route | null} */
-	route: Route | null;
-	/**
-	 * Captions, angles and replays. Their script is loaded when they are first needed.
-	 * @type {Sports | null}
-	 */
-	sports: Sports | null;
-	video: HTMLVideoElement;
-	/** The ad on screen, with the element that plays it. */
-	get ad(): {
-		video: HTMLVideoElement;
-		duration_ms: number;
-		hls: string | null;
-		mp4: string | null;
-		link: string | null;
-		trackers: [
-			string,
-			string
-		][];
-	} | null;
-	/** Tells the ad server that the viewer has followed the `link` of the ad on screen. */
-	reportAdClick(): void;
-	get running(): boolean;
-	/** The capture time of the frame on screen, in milliseconds since 1970 by the stream's clock. */
-	get mediaTime(): number | null;
-	/** Whether `src` is a recording or a clip. */
-	get recorded(): boolean;
-	/** False for a recording, and while the viewer has gone back. */
-	get live(): boolean;
-	/** The capture times that `seek` reaches; null if there are none, or until they are known. */
-	get seekable(): TimeRange | null;
-	/** Like `mediaTime`, but a seek changes it at once. */
-	get position(): number | null;
-	/** The audio languages to choose from. */
-	get languages(): string[];
-	set language(language: string | null);
-	/** The audio language. One that the stream lacks is remembered, and its default plays. */
-	get language(): string | null;
-	/** The newest state of each track, as of the frame on screen. */
-	get data(): Record<string, any>;
-	/** @param {string | null} captions */
-	set captions(captions: string | null);
-	/**
-	 * The captions to show: a language, a channel such as `CC1`, empty for the first, or `off`.
-	 * @returns {string}
-	 */
-	get captions(): string;
-	set angle(angle: string | null);
-	/** The chosen camera: one of the stream's angles, or null for the stream itself. */
-	get angle(): string | null;
-	/**
-	 * Shows a moment again, while live goes on in a corner. Resolves with whether it has begun.
-	 * @param {ReplayOptions} [options] by default the last ten seconds
-	 */
-	replay(options?: ReplayOptions): Promise<boolean>;
-	/** The stream's clock, in milliseconds since 1970. */
-	get time(): number;
-	/** @returns {PlayerStats} */
-	get stats(): PlayerStats;
-	set quality(quality: string);
-	/** `auto`, or the highest resolution to play, such as `360p`. */
-	get quality(): string;
-	/**
-	 * A fresh one of the same subject prolongs the session. A player that was refused starts again.
-	 * @param {TokenSource} token
-	 */
-	set token(token: TokenSource);
-	/** @returns {string | null} */
-	get token(): string | null;
-	/** Gets a recording's `seekable` and `languages` without playing it. One that is missing is an `error` event. */
-	preload(): Promise<void>;
-	/** The address of a live stream's newest keyframe, or of a recording's first frame; null if there is none. */
-	thumbnail(): Promise<string | null>;
-	/**
-	 * Goes to the nearest time in `seekable`. The last seconds of a live stream mean live.
-	 * @param {number | Date | string} time a capture time, like `mediaTime`
-	 */
-	seek(time: number | Date | string): void;
-	/** Returns to live, by the protocol that played before. */
-	goLive(): void;
-	/** Starts, or resumes after a pause. A recording that has ended starts again. */
-	play(): void;
-	/** Keeps the last frame on screen. A live stream is disconnected, and resumes live. */
-	pause(): void;
-	/** Disconnects, and clears the screen. */
-	stop(): void;
-	/** Asks the node for `qualities` again, as when a menu opens. */
-	refreshQualities(): Promise<void>;
-	#private;
 }
 declare class Controls {
 	/** @param {HTMLElement & {play(): void, quality: string, language: string | null}} host */

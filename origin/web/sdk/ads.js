@@ -1,0 +1,58 @@
+// A player's ads: the video elements, which last as long as the player, and the breaks of the current run.
+import { AdElements } from './ad-elements.js';
+import { Interstitials } from './interstitials.js';
+
+/** @import { Player } from './player.js' */
+/** @import { Emit } from './types.js' */
+
+export class Ads {
+  #elements = new AdElements();
+  /** @type {Interstitials | null} */
+  #interstitials = null;
+  #player;
+  #emit;
+
+  /**
+   * @param {Player} player
+   * @param {Emit} emit
+   */
+  constructor(player, emit) {
+    this.#player = player;
+    this.#emit = emit;
+  }
+
+  /** The ad on screen, with the element that plays it. */
+  get current() {
+    const showing = this.#interstitials?.current;
+    return showing ? { ...showing.slot.ad, video: showing.video } : null;
+  }
+
+  /**
+   * Prepares the elements to play audio: now, and at each of the viewer's gestures until `signal` aborts.
+   * @param {AbortSignal} signal
+   */
+  unlockAudio(signal) {
+    const unlock = () => this.#elements.unlock();
+    unlock();
+    for (const gesture of ['click', 'keydown']) document.addEventListener(gesture, unlock, { capture: true, signal });
+  }
+
+  /**
+   * Plays the stream's breaks until `signal` aborts. Further calls do nothing until `reset`.
+   * @param {string} stream
+   * @param {AbortSignal} signal
+   */
+  follow(stream, signal) {
+    if (this.#interstitials) return;
+    this.#interstitials = new Interstitials(this.#player, this.#elements, (detail) => this.#emit('ad', detail));
+    this.#interstitials.follow(stream, signal);
+  }
+
+  reset() {
+    this.#interstitials = null;
+  }
+
+  reportClick() {
+    this.#interstitials?.report('click');
+  }
+}

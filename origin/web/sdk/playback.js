@@ -1,0 +1,256 @@
+// Runs one engine at a time on the video element, and turns what the two do into the player's state.
+import { PlayerError } from './errors.js';
+import { Playhead } from './playhead.js';
+import { aborted, firstOf, pause } from './waiting.js';
+
+/** @import { Route } from './route.js' */
+/** @import { Engine, Measurement, MediaStats, PlayerParts } from './types.js' */
+
+/**
+ * @typedef {object} PlaybackOwner
+ * @property {() => boolean} isRunning
+ * @property {(captured: number, shownAt: number) => void} onFrame
+ * @property {(latency: number | null) => void} onLatency null when the engine is closed
+ * @property {() => void} onMeasured
+ * @property {() => void} onResize
+ * @property {() => void} onEnded
+ * @property {() => void} onPageHide
+ */
+
+const MEASURE_MS = 500;
+
+export class Playback {
+  /** @type {Engine | null} */
+  engine = null;
+  /** Whether the current engine has played. */
+  hasPlayed = false;
+  /** Whether the viewer has paused a recording or the past, which stay loaded. */
+  staysPaused = false;
+  /**
+   * The engine's last measurement.
+   * @type {MediaStats}
+   */
+  stats = {};
+  /**
+   * Aborted once the engine is to be replaced.
+   * @type {AbortSignal | null}
+   */
+  #replaced = null;
+  #playhead;
+  #parts;
+  #owner;
+
+  /**
+   * @param {PlayerParts} parts
+   * @param {PlaybackOwner} owner
+   */
+  constructor(parts, owner) {
+    this.#parts = parts;
+    this.#owner = owner;
+    this.#playhead = new Playhead(parts);
+  }
+
+  get mediaTime() {
+    return this.#playhead.mediaTime(this.hasPlayed ? this.engine : null);
+  }
+
+  /**
+   * Runs an engine until it ends or `signal` aborts. Returns its error, or null. It stays on screen until `closeEngine`.
+   * @param {Engine} engine
+   * @param {Route} route
+   * @param {AbortSignal} signal
+   */
+  async runEngine(engine, route, signal) {
+    const finished = new AbortController();
+    const until = firstOf([signal, finished.signal]);
+    this.engine = engine;
+    this.#replaced = signal;
+    try {
+      await Promise.race([engine.play(until), this.#keepMeasuring(engine, route, until), aborted(until)]);
+      return null;
+    } catch (error) {
+      return error;
+    } finally {
+      finished.abort();
+    }
+  }
+
+  closeEngine() {
+    this.engine?.close();
+    this.engine = null;
+    this.hasPlayed = false;
+    this.stats = {};
+    this.#playhead.noteEngineClosed();
+    this.#parts.notices.noteEngineClosed();
+    this.#owner.onLatency(null);
+  }
+
+  /** Removes the held frame, and the events' state. */
+  clearScreen() {
+    this.#parts.hold.drop();
+    this.#parts.feed.clear();
+    this.#playhead.clear();
+  }
+
+  /** Pauses a recording or the past. */
+  pause() {
+    this.staysPaused = true;
+    this.#parts.video.pause();
+    this.#parts.state.set('paused');
+  }
+
+  /** Plays the element; muted if the browser blocks autoplay with audio. Phones that save power block that too. */
+  async resume() {
+    const { video, state } = this.#parts;
+    try {
+      await video.play();
+    } catch (error) {
+      // `play()` also rejects when the video is paused or its source changes meanwhile.
+      const isBlocked = error instanceof DOMException && error.name === 'NotAllowedError';
+      if (!isBlocked || !this.#owner.isRunning()) return;
+      if (video.muted) {
+        state.fail('paused', new PlayerError('autoplay-blocked'));
+        return;
+      }
+      video.muted = true;
+      await this.resume();
+    }
+  }
+
+  /**
+   * Follows the element's frames and events until `signal` aborts.
+   * @param {AbortSignal} signal
+   */
+  watchElement(signal) {
+    const { video } = this.#parts;
+    /** @type {VideoFrameRequestCallback} */
+    const onFrame = (_, frame) => {
+      if (signal.aborted) return;
+      video.requestVideoFrameCallback(onFrame);
+      this.#onFrame(frame);
+    };
+    const onPlay = () => {
+      this.staysPaused = false;
+    };
+    video.requestVideoFrameCallback?.(onFrame);
+    video.addEventListener('resize', () => this.#owner.onResize(), { signal });
+    video.addEventListener('waiting', () => this.#onWaiting(), { signal });
+    video.addEventListener('pause', () => this.#onPause(), { signal });
+    video.addEventListener('play', onPlay, { signal });
+    video.addEventListener('ended', () => this.#owner.onEnded(), { signal });
+    video.addEventListener('webkitendfullscreen', () => this.resume(), { signal });
+    window.addEventListener('pagehide', () => this.#owner.onPageHide(), { signal });
+  }
+
+  /** @param {VideoFrameCallbackMetadata} frame */
+  #onFrame(frame) {
+    const { video, feed, hold } = this.#parts;
+    const { engine } = this;
+    this.#playhead.getsFrameCallbacks = true;
+    const captured = engine?.captureTime(frame);
+    if (!engine || captured === undefined) return;
+
+    this.#playhead.noteFrame(engine, captured, frame.expectedDisplayTime);
+    // After a seek, the engine that is being replaced still shows the old position.
+    if (!this.#replaced?.aborted) this.#playhead.notePosition(engine, captured);
+    if (captured && !video.seeking) {
+      feed.advance(captured);
+      this.#owner.onFrame(captured, frame.expectedDisplayTime);
+    }
+    // The first frame's callback may fire just before the element shows it.
+    if (video.readyState >= video.HAVE_CURRENT_DATA) hold.drop();
+    if (!video.paused) this.#onPlaying();
+  }
+
+  #onPlaying() {
+    const { status, reports, state } = this.#parts;
+    if (!this.hasPlayed) {
+      // After an outage the stream may have another recording, or other languages.
+      status.refresh();
+      if (this.engine) this.#playhead.noteStart(this.engine);
+    }
+    this.hasPlayed = true;
+    reports.tally.notePlaying();
+    state.recover('playing');
+  }
+
+  #onWaiting() {
+    const { video, state, reports, notices } = this.#parts;
+    if (state.name !== 'playing' || video.seeking || video.srcObject) return;
+    reports.tally.noteStandstill('stalls');
+    notices.noteStall();
+  }
+
+  /** Media keys pause the video, and so may leaving picture-in-picture or full screen. */
+  #onPause() {
+    const { video, timeshift, state } = this.#parts;
+    if (!this.hasPlayed || !video.paused || video.ended) return;
+    this.staysPaused = !timeshift.isLive;
+    state.set('paused');
+  }
+
+  /**
+   * @param {Engine} engine
+   * @param {Route} route
+   * @param {AbortSignal} signal
+   */
+  async #keepMeasuring(engine, route, signal) {
+    await pause(MEASURE_MS, signal);
+    while (!signal.aborted) {
+      await this.#measure(engine, route);
+      await pause(MEASURE_MS, signal);
+    }
+  }
+
+  /**
+   * Throws if the engine must end.
+   * @param {Engine} engine
+   * @param {Route} route
+   */
+  async #measure(engine, route) {
+    const { status, timeshift, paywall, notices } = this.#parts;
+    const now = performance.now();
+    status.checkForSleep();
+    if (!timeshift.isRecorded) paywall.throwIfPreviewIsOver();
+    const latency = this.#playhead.measure(engine, this.hasPlayed);
+    const measurement = await engine.measure(latency);
+    if (engine !== this.engine) return;
+
+    this.#takeMeasurement(engine, measurement, route.allDown);
+    if (latency !== null) this.#owner.onLatency(latency);
+    if (timeshift.isLive) notices.check(now, this.#frameAge(latency), this.stats.keyframesOnly);
+    this.#owner.onMeasured();
+  }
+
+  /**
+   * @param {Engine} engine
+   * @param {Measurement} measurement
+   * @param {boolean} areNodesDown then the state stays `reconnecting`, unless media still plays
+   */
+  #takeMeasurement(engine, { stats, state: measured }, areNodesDown) {
+    const { video, hold, state } = this.#parts;
+    // WebRTC reports 'playing' until it has been silent for seconds.
+    const isCutOff = areNodesDown && engine.name === 'webrtc' && stats.received === this.stats.received;
+    this.stats = stats;
+    if (measured === 'playing') {
+      if (video.paused || isCutOff) return;
+      if (video.videoWidth === 0 || !this.#playhead.getsFrameCallbacks) hold.drop();
+      this.#onPlaying();
+    } else if (measured && state.name !== 'paused' && !areNodesDown) {
+      state.set(measured);
+    }
+  }
+
+  /**
+   * How long ago the frame on screen was captured; null if unknown, and with the browser's own HLS.
+   * @param {number | null} latency
+   */
+  #frameAge(latency) {
+    const { state, status } = this.#parts;
+    if (this.engine?.name === 'native') return null;
+    if (latency !== null) return latency;
+    // A video that buffers shows no new frame to measure, but the one on screen grows older.
+    const { mediaTime } = this;
+    return state.name === 'buffering' && mediaTime ? status.time() - mediaTime : null;
+  }
+}
