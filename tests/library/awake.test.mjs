@@ -10,7 +10,10 @@ function newPage() {
   const request = async () => {
     if (page.refuses) throw new DOMException('saving power', 'NotAllowedError');
     const lock = new EventTarget();
-    lock.release = () => page.held.delete(lock) && lock.dispatchEvent(new Event('release'));
+    lock.release = () => {
+      const wasHeld = page.held.delete(lock);
+      if (wasHeld) lock.dispatchEvent(new Event('release'));
+    };
     page.held.add(lock);
     return lock;
   };
@@ -25,7 +28,8 @@ function newPage() {
 }
 
 test('the lock returns with a page that was hidden, until it is no longer wanted', async () => {
-  const [page, lock] = [newPage(), new ScreenLock()];
+  const page = newPage();
+  const lock = new ScreenLock();
   for (const isWanted of [true, false, true]) lock.keep(isWanted);
   assert.equal(await page.heldAfter('click'), 1);
   assert.equal(await page.heldAfter('visibilitychange', { hidden: true }), 0);

@@ -50,7 +50,8 @@ test('a drawn code is read back at every common size', () => {
 });
 
 test('a blank frame or a flipped column is not read as a time', () => {
-  const [width, height] = [640, 360];
+  const width = 640;
+  const height = 360;
   const context = raster(width, height);
   assert.equal(readBack(context.luma, width, height), null);
   draw(context, width, height, 1_800_000_123_456);

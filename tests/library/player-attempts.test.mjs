@@ -19,7 +19,12 @@ async function protocolOf(viewer) {
 }
 
 for (const [situation, prepare] of [
-  ['its packets are blocked', ({ network }) => (network.carriesWebRtc = false)],
+  [
+    'its packets are blocked',
+    ({ network }) => {
+      network.carriesWebRtc = false;
+    },
+  ],
   ['a CDN has no WHEP path', ({ network }) => network.intercept(OFFERS, () => new Response('', { status: 404 }))],
   ['a CDN fails the preflight', ({ network }) => network.intercept(OFFERS, refuseConnection)],
   ['the browser lacks it', () => delete window.RTCPeerConnection],

@@ -60,7 +60,8 @@ const HOLDERS = {
     return { inUse: () => new URL(session.layers).searchParams.get('token'), end: () => session.end() };
   },
   'an HTTP pass'(t, token, answer) {
-    const [pass, ended] = [new Pass(), new AbortController()];
+    const pass = new Pass();
+    const ended = new AbortController();
     const load = async () => {
       const { value } = token;
       const status = await answer(value);
@@ -77,8 +78,12 @@ for (const [name, start] of Object.entries(HOLDERS)) {
   const renew = async (t, statusFor) => {
     t.mock.timers.enable({ apis: ['setTimeout'] });
     const warnings = t.mock.method(console, 'warn', () => {}).mock;
-    const [token, asked] = [new Token('old'), []];
-    const holder = await start(t, token, (value) => asked.push(value) && statusFor(value));
+    const token = new Token('old');
+    const asked = [];
+    const holder = await start(t, token, (value) => {
+      asked.push(value);
+      return statusFor(value);
+    });
     token.replace('fresh');
     const wait = async (seconds) => {
       for (let second = 0; second < seconds; second += 1) {

@@ -11,7 +11,8 @@ export class AdElements {
   /** Call it during a gesture. Loading would restart an element that has an ad, so that one is replaced. */
   unlock() {
     for (const at of [0, 1]) {
-      if (this.#videos[at]?.src !== '') this.#videos[at] = document.createElement('video');
+      const isFree = this.#videos[at]?.src === '';
+      if (!isFree) this.#videos[at] = document.createElement('video');
       this.#videos[at].load();
     }
   }

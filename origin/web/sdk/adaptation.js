@@ -5,7 +5,7 @@
 const HALF_LIFE_MS = 1500;
 /** Assumed until it is measured, in bits per second. */
 const FIRST_THROUGHPUT = 4e6;
-/** Fewer bytes say too little. */
+/** Fewer bytes give no reliable throughput. */
 const MEASURED_BYTES_MIN = 8000;
 /** Throughput as a multiple of a rendition's bitrate: to switch to it, and to stay on it. */
 const HEADROOM_UP = 1.5;

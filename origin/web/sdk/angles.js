@@ -13,7 +13,7 @@ const RECORDED_MS = 6 * 3600_000;
 export class Angles {
   /** @type {Overlay | null} */
   #overlay = null;
-  /** The camera that is being followed, and since which jump or at which paused frame. */
+  /** The camera that is being followed, with the player's count of jumps or its paused frame. A change starts anew. */
   #wanted = '';
   #choice = new AbortController();
   #sports;
@@ -46,7 +46,8 @@ export class Angles {
 
   /** @param {string} angle a stream's name, or its last part */
   streamOf(angle) {
-    return this.streams.includes(angle) ? angle : (this.streams.find((one) => one.endsWith(`/${angle}`)) ?? angle);
+    if (this.streams.includes(angle)) return angle;
+    return this.streams.find((stream) => stream.endsWith(`/${angle}`)) ?? angle;
   }
 
   update() {
@@ -55,10 +56,8 @@ export class Angles {
     const chosen = isUnseen ? stream : this.chosen;
     const isStill = player.state === 'paused';
     const wanted = `${chosen} ${isStill ? player.mediaTime : this.#sports.jumps}`;
-    if (
-      wanted !== this.#wanted &&
-      (chosen === stream || (player.mediaTime && (isStill || player.state === 'playing')))
-    ) {
+    const hasFrame = player.mediaTime && (isStill || player.state === 'playing');
+    if (wanted !== this.#wanted && (chosen === stream || hasFrame)) {
       this.#wanted = wanted;
       this.#choice.abort();
       this.#choice = new AbortController();
@@ -98,7 +97,10 @@ export class Angles {
         await this.#open(overlay, pacer, signal);
         failures = 0;
         this.#show(overlay);
-        if (isStill) return overlay.freeze();
+        if (isStill) {
+          overlay.freeze();
+          return;
+        }
         await pacer.keepInStep();
       } catch (error) {
         if (failures === 0 && !signal.aborted) this.#sports.notify('no-angle', overlay.signal.reason ?? error);

@@ -67,7 +67,8 @@ export class Archive {
   /** The capture times that it covers; null until the first track is listed. */
   get range() {
     const { segments = [] } = this.#listings.get(this.tracks[0]) ?? {};
-    const [first, last] = [segments.at(0), segments.at(-1)];
+    const first = segments.at(0);
+    const last = segments.at(-1);
     if (!first || !last) return null;
     // A clip's first segment begins at a keyframe before it. A query has turned a zone's plus into a space.
     const from = Date.parse(this.#selection.query.from?.replace(' ', '+')) || 0;
@@ -123,7 +124,8 @@ export class Archive {
       }
       const [path, search] = track.path.split('?');
       const whole = new URLSearchParams(search);
-      const [from, to] = [last.wall + last.durationMs / 2, whole.get('to') ?? stamp(last.wall + FAR_MS)];
+      const from = last.wall + last.durationMs / 2;
+      const to = whole.get('to') ?? stamp(last.wall + FAR_MS);
       const tail = await this.#list(`${path}?${new URLSearchParams({ from: stamp(from), to })}`);
       const fresh = tail.segments.filter(({ wall }) => wall > from);
       const own = fresh.filter(({ uri, isGap }) => isGap || uri.startsWith(whole.get('recording') ?? ''));
@@ -140,7 +142,8 @@ export class Archive {
    * @param {AbortSignal} signal
    */
   file({ path }, uri, signal) {
-    return this.#get(path.slice(0, path.lastIndexOf('/', path.indexOf('?')) + 1) + uri, signal);
+    const folder = path.slice(0, path.lastIndexOf('/', path.indexOf('?')) + 1);
+    return this.#get(folder + uri, signal);
   }
 
   /**
@@ -154,7 +157,8 @@ export class Archive {
   }
 
   #firstPlaylist() {
-    const [{ path, query }, token] = [this.#selection, this.#token.value];
+    const { path, query } = this.#selection;
+    const token = this.#token.value;
     return this.#text(`${path}?${new URLSearchParams({ ...query, ...(token && { token }) })}`);
   }
 

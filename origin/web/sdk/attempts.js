@@ -69,6 +69,7 @@ export class Attempts {
   }
 
   /**
+   * Decides what follows an attempt to play live.
    * @param {Attempt} attempt
    * @returns {Promise<Decision>}
    */
@@ -83,19 +84,20 @@ export class Attempts {
     }
     // The first retry is immediate; later ones back off, to spare full or draining nodes.
     const again = { error: null, delayMs: this.#failures > 1 ? backOff(this.#failures - 2) : 0 };
-    if (!cause || this.#route.server !== server) return again;
+    const hasMoved = this.#route.server !== server;
+    if (!cause || hasMoved) return again;
     const error = explain(cause);
     if (error.code === 'not-live' || error.code === 'stream-ended') {
       this.isWaiting = true;
       this.#failures = 0;
       return { error, delayMs: wasWaiting ? NOT_LIVE_RETRY_MS * (1 + Math.random()) : 0 };
     }
-    // A new start gets a new pass or other renditions, or else the real reason.
+    // A new start gets a new pass and new renditions. If it fails too, its error names the lasting cause.
     if (hasPlayed && error.code !== 'kicked' && error.code !== 'unsupported') return again;
     const later = { error, delayMs: retryDelay(this.#failures - 1, cause) };
     if (hasStatus(cause, ...DENIED) && this.#hasEverPlayed && awaitsOwnSlot(cause, this.#failures))
       return { ...later, error: null };
-    if (await this.#moves(cause, error, server)) return again;
+    if (await this.#moveToOtherNode(cause, error, server)) return again;
     if (error.code === 'overloaded' && this.#overloadWaits < OVERLOAD_WAITS) {
       this.#overloadWaits += 1;
       return later;
@@ -112,7 +114,7 @@ export class Attempts {
    */
   afterArchive({ error: cause, hasPlayed }) {
     this.#failures = hasPlayed ? 0 : this.#failures + 1;
-    // A new start gets a new pass, or else the real reason.
+    // A new start gets a new pass. If it fails too, its error names the lasting cause.
     if (hasPlayed) return { error: null, delayMs: hasStatus(cause, ...DENIED) ? 0 : backOff(1) };
     const delayMs = retryDelay(this.#failures - 1, cause);
     if (this.#hasEverPlayed && awaitsOwnSlot(cause, this.#failures)) return { error: null, delayMs };
@@ -123,21 +125,26 @@ export class Attempts {
 
   /** Notes an attempt that the viewer has ended, by seeking or by choosing a language. */
   afterChoice() {
-    [this.#failures, this.#hasEverPlayed, this.isWaiting] = [0, true, false];
+    this.#failures = 0;
+    this.#hasEverPlayed = true;
+    this.isWaiting = false;
   }
 
   /**
-   * Tries another node, if that may help. Once each has had its turn, another protocol comes first.
+   * Moves to another node if that may help, and returns whether it has. After all nodes, the next protocol comes first.
    * @param {unknown} cause
    * @param {PlayerError} error
    * @param {Server} server
    */
-  async #moves(cause, error, server) {
+  async #moveToOtherNode(cause, error, server) {
     const route = this.#route;
     const isNodeFailure = hasStatus(cause, ...UNAVAILABLE) || (error.code === 'media-unreachable' && !this.hasFallback);
-    if (!route.several || !isNodeFailure || (this.hasFallback && this.#failures > route.otherServers().length + 1))
-      return false;
-    return (await route.findServer(hasStatus(cause, 0) ? null : server)) !== server;
+    const hasTriedAllNodes = this.#failures > route.otherServers().length + 1;
+    if (!route.several || !isNodeFailure || (this.hasFallback && hasTriedAllNodes)) return false;
+    // A node that has answered with an error is up, so a probe alone would choose it again.
+    const unwanted = hasStatus(cause, 0) ? null : server;
+    const found = await route.findServer(unwanted);
+    return found !== server;
   }
 
   /**

@@ -27,11 +27,14 @@ export class AudioBacklog {
    */
   isDue(at, excessMs, packets) {
     const now = { at, lost: packets.lost ?? 0, received: packets.received ?? 0 };
-    const began = (this.#began = (excessMs ?? 0) > EXCESS_MS ? (this.#began ?? now) : null);
+    const isExcessive = (excessMs ?? 0) > EXCESS_MS;
+    this.#began = isExcessive ? (this.#began ?? now) : null;
+    const began = this.#began;
     if (!began || at - began.at < EXCESS_FOR_MS) return false;
     this.#began = now;
     const { until, lengthMs } = this.#pause;
-    if (at < until || now.lost - began.lost >= LOSS_MAX * (now.received - began.received)) return false;
+    const isLossy = now.lost - began.lost >= LOSS_MAX * (now.received - began.received);
+    if (at < until || isLossy) return false;
     const nextMs = at - until < lengthMs ? Math.min(2 * lengthMs, PAUSE_MS.longest) : PAUSE_MS.first;
     this.#pause = { until: at + nextMs, lengthMs: nextMs };
     return true;

@@ -68,7 +68,8 @@ export class TrackBuffer {
       this.#mimeType = mimeTypeOf(rendition);
       this.#buffer.changeType(this.#mimeType);
     }
-    [this.#init, this.#timescale] = [init, timescale];
+    this.#init = init;
+    this.#timescale = timescale;
     this.#buffer.appendBuffer(init);
     await this.#updated(signal);
   }

@@ -25,7 +25,8 @@ export function textAt(history, track, time) {
   const last = past.at(-1);
   if (last?.format === 'screen') return last.data;
   const running = past.filter(({ due, duration = 0 }) => time < due + duration);
-  return [...new Map(running.map(({ id, data }) => [id, data])).values()].slice(-CAPTIONS_MAX).join('\n');
+  const textsById = new Map(running.map(({ id, data }) => [id, data]));
+  return [...textsById.values()].slice(-CAPTIONS_MAX).join('\n');
 }
 
 /**
@@ -40,8 +41,10 @@ function draw(video, text) {
   for (const cue of Array.from(track.cues ?? [])) track.removeCue(cue);
   if (!text) return;
   const cue = new VTTCue(0, 2 ** 40, text.replaceAll('&', '&amp;').replaceAll('<', '&lt;'));
-  cue.line =
-    -text.split('\n').length - Math.ceil(CONTROLS_PX / Math.max(LINE.leastPx, video.offsetHeight * LINE.share));
+  const linePx = Math.max(LINE.leastPx, video.offsetHeight * LINE.share);
+  const linesOfControls = Math.ceil(CONTROLS_PX / linePx);
+  // A negative line counts from the bottom.
+  cue.line = -(text.split('\n').length + linesOfControls);
   track.addCue(cue);
 }
 
@@ -53,7 +56,7 @@ export class Captions {
    * @type {string | null}
    */
   chosen = null;
-  /** The choice that the key brings back. */
+  /** The track that `toggle` turns on again. */
   #before = '';
   /** @type {{video?: HTMLVideoElement, text: string}} */
   #drawn = { text: '' };
@@ -87,7 +90,7 @@ export class Captions {
     this.show();
   }
 
-  /** They go with the audio, which stays live during a replay. */
+  /** Captions follow the audio, which stays live during a replay. */
   show() {
     const { player, feed, replay, angles, isBlocked } = this.#sports;
     const time = player.mediaTime ?? player.time;

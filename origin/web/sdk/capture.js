@@ -17,8 +17,11 @@ import { PublisherError, explainCapture } from './publisher-errors.js';
 
 /** @type {Kind[]} */
 export const KINDS = ['video', 'audio'];
-/** @type {Record<Kind, [missing: PublisherErrorCode, unplugged: PublisherErrorCode]>} */
-const LACKS = { video: ['no-camera', 'camera-unplugged'], audio: ['no-microphone', 'microphone-unplugged'] };
+/** @type {Record<Kind, {missing: PublisherErrorCode, unplugged: PublisherErrorCode}>} */
+const LACKS = {
+  video: { missing: 'no-camera', unplugged: 'camera-unplugged' },
+  audio: { missing: 'no-microphone', unplugged: 'microphone-unplugged' },
+};
 
 function mediaDevices() {
   if (!navigator.mediaDevices) throw new PublisherError(window.isSecureContext ? 'unsupported' : 'insecure-page');
@@ -48,7 +51,7 @@ export class Capture {
   #own = new WeakSet();
   /** @type {{stream: MediaStream, before: MediaStreamTrack | null, wasMuted: boolean} | null} */
   #screen = null;
-  /** @type {{context: AudioContext, of: string, track: MediaStreamTrack} | null} */
+  /** @type {{context: AudioContext, sourceIds: string, track: MediaStreamTrack} | null} */
   #mix = null;
   /** Aborted by `close`, so that a device that opens later is not kept. */
   #opened = new AbortController();
@@ -129,7 +132,7 @@ export class Capture {
       }
     }
     if (!this.stream.active) throw failure;
-    for (const kind of missing) this.#owner.onProblem(new PublisherError(LACKS[kind][0]));
+    for (const kind of missing) this.#owner.onProblem(new PublisherError(LACKS[kind].missing));
   }
 
   /**
@@ -139,7 +142,8 @@ export class Capture {
    */
   use(kind, device) {
     return this.#inTurn(async (signal) => {
-      const [before, old] = [this.chosen[kind], this.#isDevice(kind) ? this.#sources[kind] : null];
+      const before = this.chosen[kind];
+      const old = this.#isDevice(kind) ? this.#sources[kind] : null;
       // Phones open one camera at a time, and browsers keep one set of filters for a microphone.
       const isSame = kind === 'audio' && device === this.deviceOf(kind);
       if (isSame || matchMedia('(pointer: coarse)').matches) old?.stop();
@@ -174,7 +178,7 @@ export class Capture {
     const video = { width: { ideal: width }, height: { ideal: height }, frameRate: { ideal: fps } };
     if (!mediaDevices().getDisplayMedia)
       throw new PublisherError('capture-failed', 'this browser cannot share its screen');
-    // Not in turn: the browser asks only straight after a click.
+    // This bypasses the queue: the browser shows its prompt only straight after a click.
     const stream = await mediaDevices()
       .getDisplayMedia({ video, audio: AUDIO_PROFILES.music.constraints })
       .catch((error) => {
@@ -268,7 +272,8 @@ export class Capture {
    * @returns {MediaTrackConstraints}
    */
   #constraints(kind, withChosen) {
-    const [{ width, height, fps, audio }, chosen] = [this.#encoding, withChosen ? this.chosen[kind] : null];
+    const { width, height, fps, audio } = this.#encoding;
+    const chosen = withChosen ? this.chosen[kind] : null;
     const isFacing = chosen === 'user' || chosen === 'environment';
     const device = chosen && (isFacing ? { facingMode: chosen } : { deviceId: { exact: chosen } });
     if (kind === 'audio') return { ...AUDIO_PROFILES[audio].constraints, ...device };
@@ -277,13 +282,17 @@ export class Capture {
 
   /** @param {MediaStreamTrack} track */
   #take(track) {
-    const [kind, { signal }] = [/** @type {Kind} */ (track.kind), this.#opened];
+    const kind = /** @type {Kind} */ (track.kind);
+    const { signal } = this.#opened;
     if (this.#sources[kind] !== track) this.#release(kind);
     this.#sources[kind] = track;
     const { deviceId } = track.getSettings();
-    track.addEventListener('ended', () => track === this.#sources[kind] && this.#onEnded(kind, deviceId), { signal });
+    const onEnded = () => {
+      if (track === this.#sources[kind]) this.#onEnded(kind, deviceId);
+    };
+    track.addEventListener('ended', onEnded, { signal });
     for (const type of ['mute', 'unmute']) track.addEventListener(type, () => this.#checkSuspension(), { signal });
-    this.#owner.onSolved(...LACKS[kind]);
+    this.#owner.onSolved(LACKS[kind].missing, LACKS[kind].unplugged);
     this.#publish();
   }
 
@@ -308,7 +317,7 @@ export class Capture {
 
   /** @param {Kind} kind */
   #lack(kind) {
-    this.#owner.onProblem(new PublisherError(LACKS[kind][1]));
+    this.#owner.onProblem(new PublisherError(LACKS[kind].unplugged));
     this.#owner.onChange();
   }
 
@@ -353,15 +362,15 @@ export class Capture {
       (one) => one !== null,
     );
     for (const track of tracks) track.enabled = !this.muted.audio;
-    const of = tracks.map(({ id }) => id).join();
-    if (this.#mix?.of === of) return this.#mix.track;
+    const sourceIds = tracks.map(({ id }) => id).join();
+    if (this.#mix?.sourceIds === sourceIds) return this.#mix.track;
     this.#mix?.context.close();
     this.#mix = null;
     if (tracks.length < 2) return tracks[0] ?? null;
     const context = new AudioContext();
     const output = context.createMediaStreamDestination();
     for (const track of tracks) context.createMediaStreamSource(new MediaStream([track])).connect(output);
-    this.#mix = { context, of, track: output.stream.getAudioTracks()[0] };
+    this.#mix = { context, sourceIds, track: output.stream.getAudioTracks()[0] };
     return this.#mix.track;
   }
 }

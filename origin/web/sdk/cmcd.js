@@ -42,7 +42,8 @@ export function formatCmcd({ bitrate, bufferMs, throughput, rate, latencyMs, dro
     .map(([key, value]) => {
       if (value === true) return key;
       if (CMCD_LISTS.includes(key)) return `${key}=(${value})`;
-      return `${key}=${typeof value === 'string' && !CMCD_TOKENS.includes(key) ? JSON.stringify(value) : value}`;
+      const isQuoted = typeof value === 'string' && !CMCD_TOKENS.includes(key);
+      return `${key}=${isQuoted ? JSON.stringify(value) : value}`;
     })
     .join();
 }

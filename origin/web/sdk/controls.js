@@ -25,9 +25,17 @@ const IDLE_MS = 2500;
 const NOTICE_MS = 8000;
 /** Minimum interval between requests for the list of qualities. */
 const QUALITIES_MS = 2000;
+/** The fatal errors whose message says all that a viewer can act on. */
+const WITHOUT_REASON = ['token-required', 'token-expired', 'no-recording'];
 
 /** @param {string} name */
 const button = (name) => create('button', { class: name, type: 'button' });
+
+/** @param {number} milliseconds */
+function formatLatency(milliseconds) {
+  const decimals = milliseconds < 1000 ? 2 : 1;
+  return `${(milliseconds / 1000).toFixed(decimals)} s`;
+}
 
 export class Controls {
   video = create('video', { part: 'video', playsinline: '' });
@@ -88,17 +96,24 @@ export class Controls {
   }
 
   #listen() {
-    const [host, frame] = [this.#host, this.#frame];
+    const host = this.#host;
+    const frame = this.#frame;
     for (const one of [this.#start, this.#toggle]) one.addEventListener('click', () => this.togglePlay());
     for (const one of [this.#mute, this.#unmute]) one.addEventListener('click', () => this.toggleMute());
-    this.#advert.addEventListener('click', () => this.#advert.href && this.#player?.reportAdClick());
+    this.#advert.addEventListener('click', () => {
+      if (this.#advert.href) this.#player?.reportAdClick();
+    });
     this.#goLive.addEventListener('click', () => this.skip(Infinity));
     this.#pip.addEventListener('click', () => this.togglePictureInPicture());
     this.#full.addEventListener('click', () => this.toggleFullscreen());
     this.video.addEventListener('dblclick', () => this.toggleFullscreen());
     this.#volume.addEventListener('input', () => this.setVolume(this.#volume.valueAsNumber));
-    this.#quality.addEventListener('change', () => (host.quality = this.#quality.value));
-    this.#language.addEventListener('change', () => (host.language = this.#language.value));
+    this.#quality.addEventListener('change', () => {
+      host.quality = this.#quality.value;
+    });
+    this.#language.addEventListener('change', () => {
+      host.language = this.#language.value;
+    });
     frame.addEventListener('keydown', (event) => {
       if (host.getAttribute('controls') !== 'none') onKey(this, event);
     });
@@ -111,7 +126,8 @@ export class Controls {
 
   /** @param {Player} player */
   attach(player) {
-    [this.#player, this.#qualities] = [player, null];
+    this.#player = player;
+    this.#qualities = null;
     this.#extras.replaceChildren();
     player.addEventListener('state', () => {
       this.#show();
@@ -197,9 +213,11 @@ export class Controls {
    * @param {number} seconds
    */
   skip(seconds) {
-    const [player, range] = [this.#player, this.#player?.seekable];
+    const player = this.#player;
+    const range = player?.seekable;
     if (!player || !range || player.ad) return false;
-    player.seek((player.live ? range.end : (player.position ?? range.start)) + seconds * 1000);
+    const from = player.live ? range.end : (player.position ?? range.start);
+    player.seek(from + seconds * 1000);
     this.#time.show(player, true);
     if (!this.#time.slider.matches(':focus')) setText(this.#announcement, this.#time.description);
     return true;
@@ -241,17 +259,19 @@ export class Controls {
     // An offer has the operator's own words.
     const key = /** @type {keyof PlayerTexts} */ (error?.message === message ? error.code : state);
     const translated = (message === PLAYER_TEXTS[key] && this.#texts[key]) || message;
-    const text = (!ad && (isAudioOnly ? this.#text('audio-only') : translated)) || '';
-    const reason =
-      error?.fatal && !['token-required', 'token-expired', 'no-recording'].includes(error.code) ? error.reason : '';
+    const stateText = isAudioOnly ? this.#text('audio-only') : translated;
+    const text = ad ? '' : stateText || '';
+    const reason = error?.fatal && !WITHOUT_REASON.includes(error.code) ? error.reason : '';
     if (this.#message.textContent !== text + reason)
       this.#message.replaceChildren(text, ...(reason ? [create('small', {}, reason)] : []));
     // Most interruptions are over before a message would help.
     this.#message.classList.toggle('late', !error && ['connecting', 'reconnecting', 'buffering'].includes(state));
-    // The button beside it says the same to those who see it.
+    // Beside the start button, a plain message is only for screen readers.
     this.#message.classList.toggle('plain', !error);
     this.#centre.classList.toggle('locked', state === 'locked');
-    this.#start.hidden = (!['idle', 'paused'].includes(state) && !this.#isOver) || (state === 'idle' && message !== '');
+    const canStart = ['idle', 'paused'].includes(state) || this.#isOver;
+    const hasPreloadFailed = state === 'idle' && message !== '';
+    this.#start.hidden = !canStart || hasPreloadFailed;
     labelButton(this.#start, this.#text(this.#isOver ? 'replay' : 'start'), ICONS[this.#isOver ? 'replay' : 'play']);
     this.#unmute.hidden = !this.audible.muted || this.#hasChosenAudio || state !== 'playing' || !stats?.audioCodec;
     setText(this.#unmute.children[1], this.#text('audio-on'));
@@ -259,19 +279,20 @@ export class Controls {
 
   #showBar() {
     const { state = 'idle', latency = null, live = true, recorded = false } = this.#player ?? {};
-    const [{ muted, volume }, text] = [this.audible, this.#text];
+    const { muted, volume } = this.audible;
+    const text = this.#text;
     labelButton(this.#toggle, text(this.#isStopped ? 'play' : 'pause'), this.#isStopped ? ICONS.play : ICONS.pause);
     labelButton(this.#mute, text(muted ? 'unmute' : 'mute'), muted ? ICONS.muted : ICONS.loud);
     labelButton(this.#pip, text(this.#isInPicture ? 'leave-pip' : 'pip'), ICONS.pip);
     labelButton(this.#full, text(this.#host.matches(':fullscreen') ? 'leave-fullscreen' : 'fullscreen'), ICONS.full);
-    // It stays through a change of the source.
+    // The button stays as it is while the player changes its source.
     if (state === 'playing' || state === 'idle')
       this.#pip.hidden = !document.pictureInPictureEnabled || this.video.videoWidth === 0;
     const level = muted ? 0 : volume;
     this.#volume.value = String(level);
     this.#volume.setAttribute('aria-label', text('volume'));
     this.#volume.setAttribute('aria-valuetext', `${Math.round(level * 100)}%`);
-    const behind = latency === null || latency < 10 ? '' : ` · ${(latency / 1000).toFixed(latency < 1000 ? 2 : 1)} s`;
+    const behind = latency === null || latency < 10 ? '' : ` · ${formatLatency(latency)}`;
     this.#latency.title = text('latency');
     setText(this.#latency, state === 'playing' && live ? text('live') + behind : '');
     this.#goLive.hidden = live || recorded;

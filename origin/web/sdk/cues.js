@@ -46,7 +46,8 @@ export class Cues {
     const shown = (isAdvancing ? this.#player?.mediaTime : null) ?? Infinity;
     while (this.#waiting.length > 0) {
       const [{ message, at }] = this.#waiting;
-      if (message.time > shown && performance.now() - at < CUE_WAIT_MAX_MS && this.#waiting.length < CUES_MAX) {
+      const mayWait = performance.now() - at < CUE_WAIT_MAX_MS && this.#waiting.length < CUES_MAX;
+      if (message.time > shown && mayWait) {
         this.#timer = setTimeout(() => this.#showDue(), CUE_POLL_MS);
         return;
       }

@@ -10,6 +10,9 @@ const ROUNDING_MS = 2;
 /** Two angles may use the same id. @param {EventMessage} message */
 const keyOf = ({ id, track }) => id + track;
 
+/** @param {string} text */
+const fromBase64 = (text) => Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
+
 export class DataFeed {
   /**
    * All that have arrived, with captions and with each repeat of the state.
@@ -23,7 +26,7 @@ export class DataFeed {
   /** @type {Map<string, EventMessage>} */
   #states = new Map();
   /**
-   * Null until the first frame.
+   * The keys of the events that have fired; null until the first frame.
    * @type {Set<string> | null}
    */
   #fired = null;
@@ -48,7 +51,9 @@ export class DataFeed {
    * @param {EventMessage[]} history what still holds there
    */
   restart(history = []) {
-    [this.history, this.#waiting, this.#fired] = [history, [...history], null];
+    this.history = history;
+    this.#waiting = [...history];
+    this.#fired = null;
   }
 
   /** Tells the page that all state is gone. */
@@ -61,27 +66,50 @@ export class DataFeed {
   /** @param {number} time the capture time on screen */
   advance(time) {
     const count = this.#waiting.findIndex(({ due }) => due > time + ROUNDING_MS);
-    let due = this.#waiting.splice(0, count < 0 ? Infinity : count).filter((one) => !isText(one));
-    let fired = this.#fired;
-    if (!fired) {
-      // Of the past only the state matters, and one that is not repeated is gone.
-      fired = this.#fired = new Set(due.map(keyOf));
-      const gone = [...this.#states.values()].map((one) => ({ ...one, id: 0, data: null }));
-      const states = new Map([...gone, ...due.filter(({ state }) => state)].map((one) => [one.track, one]));
-      due = [...states.values()];
-      for (const one of due) fired.delete(keyOf(one));
+    const due = this.#waiting.splice(0, count < 0 ? Infinity : count).filter((message) => !isText(message));
+    if (this.#fired) {
+      this.#fire(due, this.#fired);
+      return;
     }
-    for (const message of due) {
+    // At the first frame only the newest states fire. The other events of the past count as fired.
+    const states = this.#newestStates(due);
+    const fired = new Set(due.map(keyOf));
+    for (const message of states) fired.delete(keyOf(message));
+    this.#fired = fired;
+    this.#fire(states, fired);
+  }
+
+  /**
+   * Each track's last state in `messages`. A known state that they do not repeat is gone, and so has null as its data.
+   * @param {EventMessage[]} messages
+   */
+  #newestStates(messages) {
+    const gone = [...this.#states.values()].map((message) => ({ ...message, id: 0, data: null }));
+    const states = [...gone, ...messages.filter(({ state }) => state)];
+    const byTrack = new Map(states.map((message) => [message.track, message]));
+    return [...byTrack.values()];
+  }
+
+  /**
+   * @param {EventMessage[]} messages
+   * @param {Set<string>} fired the keys of those that must not fire again
+   */
+  #fire(messages, fired) {
+    for (const message of messages) {
       const { id, track, at, state, format, data = null } = message;
       if (fired.has(keyOf(message)) || this.#states.get(track)?.id === id) continue;
-      if (fired.add(keyOf(message)).size > HISTORY_MAX) fired.delete(fired.keys().next().value ?? '');
+      fired.add(keyOf(message));
+      if (fired.size > HISTORY_MAX) {
+        const [oldest] = fired;
+        fired.delete(oldest);
+      }
       if (state) {
         if (data === null) this.#states.delete(track);
         else this.#states.set(track, message);
-        this.data = Object.fromEntries([...this.#states].map(([name, one]) => [name, one.data]));
+        this.data = Object.fromEntries([...this.#states].map(([name, newest]) => [name, newest.data]));
       }
       const isBase64 = format && typeof data === 'string';
-      this.#onEvent({ id, track, at, data: isBase64 ? Uint8Array.from(atob(data), (one) => one.charCodeAt(0)) : data });
+      this.#onEvent({ id, track, at, data: isBase64 ? fromBase64(data) : data });
     }
   }
 }

@@ -55,7 +55,9 @@ export function setText(element, text) {
  * @param {string} chosen
  */
 export function fillSelect(select, options, chosen) {
-  if (options.map(([value]) => value).join() !== [...select.options].map(({ value }) => value).join())
+  const wanted = options.map(([value]) => value);
+  const present = [...select.options].map(({ value }) => value);
+  if (wanted.join() !== present.join())
     select.replaceChildren(...options.map(([value, text]) => new Option(text, value)));
   options.forEach(([, text], at) => setText(select.options[at], text));
   if (select.value !== chosen) select.value = chosen;

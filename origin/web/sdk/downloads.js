@@ -62,7 +62,8 @@ export class Downloads {
   async playlist({ folder }, position, signal) {
     /** @type {Record<string, string>} */
     const query = position ? { _HLS_msn: String(position.seq), _HLS_part: String(position.part) } : {};
-    const playlist = parsePlaylist(new TextDecoder().decode(await this.#get(`${folder}index.m3u8`, query, signal)));
+    const bytes = await this.#get(`${folder}index.m3u8`, query, signal);
+    const playlist = parsePlaylist(new TextDecoder().decode(bytes));
     this.#timeoutMs = Math.max(DOWNLOAD_TIMEOUT_MIN_MS, playlist.segmentMs * DOWNLOAD_TIMEOUT_SEGMENTS);
     return playlist;
   }
@@ -76,8 +77,9 @@ export class Downloads {
   async media({ folder, height }, name, signal) {
     const { options, cmcd } = this.#context;
     const kind = height > 0 ? 'v' : 'a';
+    const objectType = name.startsWith('init') ? 'i' : kind;
     /** @type {Record<string, string>} */
-    const query = options.cmcd ? { CMCD: cmcd({ ot: name.startsWith('init') ? 'i' : kind }) } : {};
+    const query = options.cmcd ? { CMCD: cmcd({ ot: objectType }) } : {};
     const bytes = await this.#get(folder + name, query, signal, kind === 'v');
     this.bytes += bytes.length;
     return bytes;
@@ -106,21 +108,24 @@ export class Downloads {
   async #measured(body) {
     const reader = body.getReader();
     const chunks = [];
-    let [size, previousAt] = [0, 0];
+    let size = 0;
+    let previousAt = 0;
     for (let read = await reader.read(); !read.done; read = await reader.read()) {
       const now = performance.now();
       // The first chunk's transfer began at an unknown time.
       if (chunks.length > 0) this.#adaptation.note(read.value.length, now - previousAt, now);
       this.#context.route.noteActivity();
       chunks.push(read.value);
-      [size, previousAt] = [size + read.value.length, now];
+      size += read.value.length;
+      previousAt = now;
     }
     if (chunks.length === 1) this.#adaptation.note(size, 1, previousAt);
     const bytes = new Uint8Array(size);
-    chunks.reduce((at, chunk) => {
-      bytes.set(chunk, at);
-      return at + chunk.length;
-    }, 0);
+    let offset = 0;
+    for (const chunk of chunks) {
+      bytes.set(chunk, offset);
+      offset += chunk.length;
+    }
     return bytes;
   }
 }

@@ -32,11 +32,14 @@ export function codecsFor(name) {
    * Prefers the most widely decoded H.264: constrained baseline, non-interleaved packetization.
    * @param {RTCRtpCodec} codec
    */
-  const score = ({ sdpFmtpLine = '' }) =>
-    (sdpFmtpLine.includes('packetization-mode=1') ? 2 : 0) + (sdpFmtpLine.includes('42e01f') ? 1 : 0);
+  const score = ({ sdpFmtpLine = '' }) => {
+    const packetization = sdpFmtpLine.includes('packetization-mode=1') ? 2 : 0;
+    const profile = sdpFmtpLine.includes('42e01f') ? 1 : 0;
+    return packetization + profile;
+  };
   wanted.sort((a, b) => score(b) - score(a));
   const repair = all.filter(({ mimeType }) => /\/(rtx|red|ulpfec|flexfec-03)$/i.test(mimeType));
-  return [wanted, repair];
+  return { wanted, repair };
 }
 
 /**
@@ -44,7 +47,7 @@ export function codecsFor(name) {
  * @param {string[]} names
  */
 export function sendableCodecs(names) {
-  return names.filter((name) => codecsFor(name)[0].length > 0);
+  return names.filter((name) => codecsFor(name).wanted.length > 0);
 }
 
 /**

@@ -25,7 +25,8 @@ export class EventSender {
    * @returns {Promise<EventReceipt>}
    */
   async send(event) {
-    const [channel, message] = [this.#channel, JSON.stringify(event)];
+    const channel = this.#channel;
+    const message = JSON.stringify(event);
     if (new Blob([JSON.stringify(event.data)]).size > DATA_BYTES_MAX)
       throw new PublisherError('event-refused', 'its data is over 8 KiB');
     if (channel.readyState === 'connecting')

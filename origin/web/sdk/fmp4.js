@@ -23,12 +23,15 @@ const typeAt = (view, at) => String.fromCharCode(...[0, 1, 2, 3].map((index) => 
  * @returns {DataView}
  */
 function findBox(view, ...[type, ...rest]) {
-  for (let at = 0, size; at + 8 <= view.byteLength; at += size) {
-    size = view.getUint32(at);
+  let at = 0;
+  while (at + 8 <= view.byteLength) {
+    const size = view.getUint32(at);
     if (size < 8 || at + size > view.byteLength) break;
-    if (typeAt(view, at + 4) !== type) continue;
-    const body = new DataView(view.buffer, view.byteOffset + at + 8, size - 8);
-    return rest.length > 0 ? findBox(body, ...rest) : body;
+    if (typeAt(view, at + 4) === type) {
+      const body = new DataView(view.buffer, view.byteOffset + at + 8, size - 8);
+      return rest.length > 0 ? findBox(body, ...rest) : body;
+    }
+    at += size;
   }
   throw new Error(`the media has no ${type} box`);
 }
@@ -41,10 +44,20 @@ export function readInit(bytes) {
   const media = findBox(new DataView(bytes.buffer), 'moov', 'trak', 'mdia');
   const header = findBox(media, 'mdhd');
   const entries = findBox(media, 'minf', 'stbl', 'stsd');
-  const fields = ENCRYPTED_ENTRY_BYTES[typeAt(entries, 12)];
-  const original = () => findBox(new DataView(entries.buffer, entries.byteOffset + 16 + fields), 'sinf', 'frma');
-  const format = (fields ? typeAt(original(), 0) : typeAt(entries, 12)).toLowerCase();
-  return { timescale: header.getUint32(header.getUint8(0) === 1 ? 20 : 12), format };
+  const timescaleAt = header.getUint8(0) === 1 ? 20 : 12;
+  return { timescale: header.getUint32(timescaleAt), format: formatOf(entries).toLowerCase() };
+}
+
+/**
+ * The type of the first sample entry, or its original type if it is encrypted.
+ * @param {DataView} entries the body of an `stsd` box
+ */
+function formatOf(entries) {
+  const type = typeAt(entries, 12);
+  const fieldBytes = ENCRYPTED_ENTRY_BYTES[type];
+  if (!fieldBytes) return type;
+  const boxes = new DataView(entries.buffer, entries.byteOffset + 16 + fieldBytes);
+  return typeAt(findBox(boxes, 'sinf', 'frma'), 0);
 }
 
 /**
@@ -73,16 +86,24 @@ export function readEvents(bytes, wallOf) {
   const afterText = (from) => bytes.indexOf(0, from) + 1;
   /** @type {EventMessage[]} */
   const events = [];
-  for (let at = 0, end, described; at + 8 <= bytes.length; at = end) {
-    end = at + Math.max(8, view.getUint32(at));
+  /** @type {EventMessage | null} */
+  let described = null;
+  let at = 0;
+  while (at + 8 <= bytes.length) {
+    const end = at + Math.max(8, view.getUint32(at));
     const type = typeAt(view, at + 4);
     if (type === 'emsg' && described) {
       // The scheme and its value follow 32 bytes of fields; the track's name follows 21 of ID3.
       const from = afterText(afterText(at + 32));
       described.data = described.format ? bytes.slice(from, end) : json(afterText(from + 21), end);
     }
-    described = type === 'uuid' && typeAt(view, at + 8) === 'head' && json(at + 24, end);
-    if (described) events.push(Object.assign(described, { due: wallOf(described.due / 1000) }));
+    const isDescription = type === 'uuid' && typeAt(view, at + 8) === 'head';
+    described = isDescription ? json(at + 24, end) : null;
+    if (described) {
+      const due = wallOf(described.due / 1000);
+      events.push(Object.assign(described, { due }));
+    }
+    at = end;
   }
   return events;
 }

@@ -171,7 +171,8 @@ export class HttpEngine {
         .filter((one) => mediaSourceClass().isTypeSupported(mimeTypeOf(one)))
         .map((one) => ({ ...one, folder: pass + one.folder })),
     );
-    if (listed.video.length > 0 ? video.length === 0 : audio.length === 0) {
+    const leading = listed.video.length > 0 ? video : audio;
+    if (leading.length === 0) {
       throw new PlayerError('unsupported', `it lacks ${[...listed.video, ...listed.audio].map(({ codec }) => codec)}`);
     }
     this.#ladder = video;
@@ -184,13 +185,14 @@ export class HttpEngine {
    * @param {AbortSignal} signal
    */
   async #onPlaylist({ others }, signal) {
-    const [before, now] = [this.#others, others.join()];
+    const before = this.#others;
+    const now = others.join();
     this.#others = now;
     if (now === before) return;
     try {
       const audio = await this.#listRenditions(signal);
-      const kinds = Number(this.#ladder.length > 0) + Number(audio !== null);
-      if (kinds > this.#tracks.length) this.#fail(new StreamChanged());
+      const kinds = [this.#ladder.at(0), audio].filter(Boolean);
+      if (kinds.length > this.#tracks.length) this.#fail(new StreamChanged());
     } catch {
       // Tried again with the next segment. The tracks report a lasting failure.
       this.#others = before;
@@ -241,8 +243,8 @@ export class HttpEngine {
   }
 
   /**
-   * Where a playhead that has reached a hole can go on already. The late parts before a hole raise the lowest lag, and
-   * waiting for that would prolong the freeze.
+   * The range after a hole that the playhead has reached, if it can play from there now. Late parts before the hole
+   * have raised the lowest lag, and waiting for that lag would prolong the freeze.
    * @param {number} latestWall the capture time that the target latency allows
    */
   #rangeAfterHole(latestWall) {
@@ -257,7 +259,8 @@ export class HttpEngine {
   #steer() {
     const { video } = this.#context;
     const now = performance.now();
-    const [lowest, target] = [this.#steering.lowestLag(now), this.#targetLag() ?? -Infinity];
+    const lowest = this.#steering.lowestLag(now);
+    const target = this.#targetLag() ?? -Infinity;
     if (lowest === null || !this.#tracks.every((track) => track.hasBacklog)) return;
     const wanted = this.#tracks[0].timeline.timeOf(now - Math.max(lowest, target));
     const range =
@@ -292,10 +295,13 @@ export class HttpEngine {
   #adapt() {
     const [track] = this.#tracks;
     if (!track?.rendition.height || this.#ladder.length === 0) return;
-    const [current, now, { throughput }] = [track.rendition, performance.now(), this.#adaptation];
+    const current = track.rendition;
+    const now = performance.now();
+    const { throughput } = this.#adaptation;
     const next = this.#adaptation.choose(this.#allowed(), current, now);
     const isForced = next.bitrate < current.bitrate && throughput !== null && throughput < current.bitrate;
-    if (!track.hasBacklog && !(isForced && now - this.#jumpedAt > SLOW_START_MS)) return;
+    const isStartTooSlow = isForced && now - this.#jumpedAt > SLOW_START_MS;
+    if (!track.hasBacklog && !isStartTooSlow) return;
     if (next.height < current.height && next !== this.#leavingFor) this.#adaptation.noteSwitch(isForced, now);
     this.#leavingFor = next;
     const isUrgent = isForced && (!track.hasBacklog || this.#aheadSeconds() < STARVED_SECONDS);
@@ -318,7 +324,9 @@ export class HttpEngine {
     this.#steer();
     this.#adapt();
     const { totalVideoFrames: frames, droppedVideoFrames: dropped } = video.getVideoPlaybackQuality();
-    const [at, { bytes }, previous] = [performance.now(), this.#downloads, this.#previous];
+    const at = performance.now();
+    const { bytes } = this.#downloads;
+    const previous = this.#previous;
     const seconds = Math.max(at - previous.at, 1) / 1000;
     // Smoothed, since media comes in parts.
     const bitrate = previous.bitrate * 0.7 + (((bytes - previous.bytes) * 8) / seconds) * 0.3;

@@ -18,7 +18,7 @@ import { backOff, firstOf, pause } from './waiting.js';
  * @property {Slot} slot
  * @property {HTMLVideoElement} video
  * @property {[string, number][]} unreported
- * @property {boolean} [wasRefused] it is muted by the browser's will, not the viewer's
+ * @property {boolean} [wasRefused] the browser has made it play muted; the viewer has not
  */
 
 const AD_TICK_MS = 50;
@@ -83,7 +83,9 @@ export class Interstitials {
       this.#slots = [];
       this.#tick();
     });
-    for (let [after, failures] = ['', 0]; !signal.aborted;) {
+    let after = '';
+    let failures = 0;
+    while (!signal.aborted) {
       const { route, token } = this.#player;
       if (!route) return;
       try {
@@ -95,7 +97,8 @@ export class Interstitials {
         this.#slots = breaks.flatMap(slotsOf);
         // A node that shuts down answers at once.
         if (version === after) await pause(backOff(1), signal);
-        [after, failures] = [version, 0];
+        after = version;
+        failures = 0;
       } catch (error) {
         // The engine reports an unreachable node or a refusal. Nodes limit refusals per address.
         failures += 1;
@@ -120,7 +123,8 @@ export class Interstitials {
 
   /** @param {Slot} slot */
   #load(slot) {
-    const [{ id, ad }, video] = [slot, this.#elements.free];
+    const { id, ad } = slot;
+    const video = this.#elements.free;
     if (!video) return;
     Object.assign(video, { preload: 'auto', playsInline: true, muted: true, ariaLabel: 'Advertisement' });
     video.onended = () => this.#release(id);
@@ -166,7 +170,8 @@ export class Interstitials {
         this.#release(slot.id);
         return;
       }
-      video.muted = showing.wasRefused = true;
+      showing.wasRefused = true;
+      video.muted = true;
       this.#play(showing);
     });
   }
@@ -174,8 +179,13 @@ export class Interstitials {
   #reportProgress() {
     if (!this.current || this.current.video.played.length === 0) return;
     const { slot, video, unreported } = this.current;
-    while (unreported.length > 0 && unreported[0][1] <= video.currentTime / video.duration)
-      this.report(unreported.splice(0, 1)[0][0], slot);
+    while (unreported.length > 0) {
+      const [event, share] = unreported[0];
+      const isReached = share <= video.currentTime / video.duration;
+      if (!isReached) return;
+      unreported.shift();
+      this.report(event, slot);
+    }
   }
 
   /**

@@ -34,11 +34,15 @@ const STEPS = { arrowup: 1, arrowdown: -1 };
  * @param {KeyboardEvent} event
  */
 export function onKey(controls, event) {
-  const [key, target] = [event.key.toLowerCase(), /** @type {Element} */ (event.target)];
+  const key = event.key.toLowerCase();
+  const target = /** @type {Element} */ (event.target);
   if (event.ctrlKey || event.metaKey || event.altKey || target.matches('select')) return;
-  const [toggle, step] = [TOGGLES[key], STEPS[key]];
+  const toggle = TOGGLES[key];
+  const step = STEPS[key];
   const skip = SKIPS[key] ?? (step && target.matches('.time') ? step * 10 : 0);
-  if ((key === ' ' && target.matches('button')) || (key.length > 1 && target.matches('.volume'))) return;
+  const pressesButton = key === ' ' && target.matches('button');
+  const movesVolume = key.length > 1 && target.matches('.volume');
+  if (pressesButton || movesVolume) return;
   if (toggle) {
     if (!event.repeat) toggle(controls);
   } else if (skip) {

@@ -30,8 +30,11 @@ export class Lateness {
    * @param {number | null} behindMs how far the frame on screen is behind the target latency; null if unknown
    */
   noteFrame(at, state, behindMs) {
-    if (state !== 'playing' && state !== 'buffering') this.#lateSince = null;
-    else if (behindMs !== null) this.#lateSince = behindMs > LATE_BY_MS ? (this.#lateSince ?? at) : null;
+    const canBeLate = state === 'playing' || state === 'buffering';
+    if (canBeLate && behindMs === null) return;
+    const isLate = canBeLate && behindMs !== null && behindMs > LATE_BY_MS;
+    if (isLate) this.#lateSince ??= at;
+    else this.#lateSince = null;
   }
 
   /** @param {number} now */

@@ -17,7 +17,8 @@ export class LevelMeter {
     if (track === (this.#following?.track ?? null)) return;
     clearInterval(this.#following?.timer);
     this.#following?.context.close();
-    [this.#following, this.meter.value] = [null, 0];
+    this.#following = null;
+    this.meter.value = 0;
     if (!track) return;
     const context = new AudioContext();
     const analyser = new AnalyserNode(context, { fftSize: 4096 });

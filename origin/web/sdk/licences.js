@@ -15,6 +15,12 @@ const LICENCE_TRIES = 4;
 /** @param {ArrayBuffer} bytes */
 const textOf = (bytes) => new Uint8Array(bytes).join();
 
+/** @param {RequestInit & {url: string}} wanted */
+async function fetchLicence(wanted) {
+  const response = await request(wanted.url, wanted);
+  return response.arrayBuffer();
+}
+
 /** The licences of one attempt to play. */
 export class Licences {
   #context;
@@ -66,10 +72,15 @@ export class Licences {
       if (!access) continue;
       const server = typeof given === 'string' ? { url: given } : given;
       const keys = video.mediaKeys ?? (await access.createMediaKeys());
-      if (server.certificate) await keys.setServerCertificate(await (await request(server.certificate)).arrayBuffer());
+      if (server.certificate) {
+        const response = await request(server.certificate);
+        await keys.setServerCertificate(await response.arrayBuffer());
+      }
       await video.setMediaKeys(keys);
       const special = /** @type {'playready' | 'fps' | undefined} */ (/playready|fps/.exec(name)?.[0]);
-      return { keys, server, vendor: special && (await import('./vendors.js'))[special] };
+      if (!special) return { keys, server };
+      const vendors = await import('./vendors.js');
+      return { keys, server, vendor: vendors[special] };
     }
     throw new PlayerError(
       'no-licence',
@@ -83,7 +94,8 @@ export class Licences {
    */
   async #onEncrypted(event, skd) {
     const { initDataType, initData } = event;
-    const system = await (this.#system ??= this.#chooseSystem());
+    this.#system ??= this.#chooseSystem();
+    const system = await this.#system;
     const contentId = system.vendor ? system.vendor.contentId(event, PlayerError, skd) : '';
     if (!initData || contentId === null || this.#sessions.has(textOf(initData))) return;
     const session = system.keys.createSession();
@@ -109,7 +121,7 @@ export class Licences {
         const address = url ?? withQuery(`${route.server.url}/drm/clearkey`, { stream, token: token.value });
         const wanted = { url: address, method: 'POST', headers, ...message };
         vendor?.prepare(wanted);
-        const answer = await (getLicence?.(wanted) ?? (await request(wanted.url, wanted)).arrayBuffer());
+        const answer = await (getLicence?.(wanted) ?? fetchLicence(wanted));
         await session.update(vendor?.licence(answer) ?? answer);
         return;
       } catch (error) {
@@ -123,7 +135,8 @@ export class Licences {
 
   /** @param {number} kept */
   #closeSessions(kept) {
-    for (const [data, session] of [...this.#sessions].slice(0, Math.max(0, this.#sessions.size - kept))) {
+    const surplus = Math.max(0, this.#sessions.size - kept);
+    for (const [data, session] of [...this.#sessions].slice(0, surplus)) {
       this.#sessions.delete(data);
       // It may never have opened.
       session.close().catch(() => {});

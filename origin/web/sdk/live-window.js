@@ -1,4 +1,4 @@
-// Loads a stream's video from a capture time in its live playlist on. Everyone asks for the same parts.
+// Loads a stream's video from a capture time in its live playlist on. All viewers request the same parts.
 import { mediaSourceClass, mimeTypeOf, openMediaSource, rangesOf } from './buffer.js';
 import { parseMultivariant, segmentAt } from './playlist.js';
 import { bestWithin } from './source.js';
@@ -51,7 +51,8 @@ export class LiveWindow {
         playlist,
         roundTripMs: Math.min(this.#context.status.roundTripMs, playlist.partMs * 2),
       };
-      start = (playlist.next && segmentAt(playlist, this.#from())?.wall) || Infinity;
+      const segment = playlist.next ? segmentAt(playlist, this.#from()) : undefined;
+      start = segment?.wall || Infinity;
       if (start <= this.#from()) break;
     }
     return start;
@@ -62,7 +63,9 @@ export class LiveWindow {
    * @param {AbortSignal} signal
    */
   async play(signal) {
-    const [{ video, onEvents }, { Licences, Track, TrackBuffer }, first] = [this.#context, this.#kit, this.#first];
+    const { video, onEvents } = this.#context;
+    const { Licences, Track, TrackBuffer } = this.#kit;
+    const first = this.#first;
     if (!first) throw new Error('it has no playlist');
     const { source, opened } = openMediaSource(video, signal);
     await opened;
@@ -87,7 +90,8 @@ export class LiveWindow {
       onJump: place,
       onPlaylist: place,
     };
-    const track = (this.#track = new Track(first, new PacedBuffer(source, first.rendition), owner, signal));
+    const track = new Track(first, new PacedBuffer(source, first.rendition), owner, signal);
+    this.#track = track;
     this.#downloads.followToken(signal);
     await new Promise((_, reject) => {
       new Licences(this.#context, reject).follow(signal, first.playlist.segments[0]?.skd);

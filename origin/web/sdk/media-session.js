@@ -2,6 +2,10 @@
 
 /** @import { Player } from './player.js' */
 
+/** @type {MediaSessionAction[]} */
+const ACTIONS = ['play', 'pause', 'seekbackward', 'seekforward', 'seekto'];
+const SKIP_SECONDS = 10;
+
 /** @type {{player: Player, metadata: MediaMetadata, seeks?: boolean} | null} */
 let holder = null;
 
@@ -10,17 +14,18 @@ let holder = null;
  * @param {(seconds: number) => void} [skip]
  */
 function setHandlers(player, skip) {
-  const seeks = player?.seekable && skip;
-  /** @type {Partial<Record<MediaSessionAction, MediaSessionActionHandler | null>>} */
-  const handlers = {
-    play: player && (() => player.play()),
-    pause: player && (() => player.pause()),
-    seekbackward: seeks && (({ seekOffset }) => skip(-(seekOffset ?? 10))),
-    seekforward: seeks && (({ seekOffset }) => skip(seekOffset ?? 10)),
-    seekto: seeks && (({ seekTime = 0 }) => player.seek((player.seekable?.start ?? 0) + seekTime * 1000)),
-  };
-  for (const [action, handler] of Object.entries(handlers))
-    navigator.mediaSession.setActionHandler(/** @type {MediaSessionAction} */ (action), handler || null);
+  /** @type {Partial<Record<MediaSessionAction, MediaSessionActionHandler>>} */
+  const handlers = {};
+  if (player) {
+    handlers.play = () => player.play();
+    handlers.pause = () => player.pause();
+  }
+  if (player?.seekable && skip) {
+    handlers.seekbackward = ({ seekOffset }) => skip(-(seekOffset ?? SKIP_SECONDS));
+    handlers.seekforward = ({ seekOffset }) => skip(seekOffset ?? SKIP_SECONDS);
+    handlers.seekto = ({ seekTime = 0 }) => player.seek((player.seekable?.start ?? 0) + seekTime * 1000);
+  }
+  for (const action of ACTIONS) navigator.mediaSession.setActionHandler(action, handlers[action] ?? null);
 }
 
 /**

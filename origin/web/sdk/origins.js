@@ -75,7 +75,8 @@ export class Origins {
    */
   async follow(signal) {
     while (!signal.aborted) {
-      const [{ url }, token] = [this.server, this.#token.value];
+      const { url } = this.server;
+      const token = this.#token.value;
       let waitMs = NODES_REFRESH_MS;
       try {
         const { nodes = [], access_left_ms: leftMs } = await this.#status({ nodes: '1' });
@@ -121,7 +122,9 @@ export class Origins {
       await pause(TAKEOVER_POLL_MS, signal);
       replaced = await this.isReplaced(signal);
     }
-    return { reason, final: (replaced ?? takenOver) ? 'taken-over' : null };
+    // The status has the last word, if the node gives one.
+    const isFinal = replaced ?? takenOver;
+    return { reason, final: isFinal ? 'taken-over' : null };
   }
 
   /**

@@ -31,7 +31,8 @@ export class Overlay {
   constructor(sports, stream, part) {
     this.#sports = sports;
     this.stream = stream;
-    const [below, { video }] = [sports.player.video, this];
+    const below = sports.player.video;
+    const { video } = this;
     cover(below, video);
     video.setAttribute('part', part);
     video.setAttribute('aria-hidden', 'true');
@@ -51,7 +52,8 @@ export class Overlay {
    * @param {{from: () => number, to: number, maxHeight: number, onEvents: EngineContext['onEvents']}} wanted
    */
   async open({ from, to, maxHeight, onEvents }) {
-    const [{ kit, player, shared }, { video, stream, signal }] = [this.#sports, this];
+    const { kit, player, shared } = this.#sports;
+    const { video, stream, signal } = this;
     if (!player.route || !mediaSourceClass()) throw new Error('this browser lacks Media Source Extensions');
     const placed = new AbortController();
     /** @type {EngineContext} */
@@ -93,9 +95,8 @@ export class Overlay {
   async #recording(context, from, to) {
     this.signal.throwIfAborted();
     const { Archive, RecordedEngine } = this.#sports.kit;
-    const [first, last] = [Math.floor(from() / CLIP_STEP_MS), Math.ceil(to / CLIP_STEP_MS)].map((steps) =>
-      new Date(steps * CLIP_STEP_MS).toISOString(),
-    );
+    const first = new Date(Math.floor(from() / CLIP_STEP_MS) * CLIP_STEP_MS).toISOString();
+    const last = new Date(Math.ceil(to / CLIP_STEP_MS) * CLIP_STEP_MS).toISOString();
     const selection = { path: `/vod/${this.stream}/clip.m3u8`, query: { from: first, to: last, replay: '1' } };
     const archive = new Archive(selection, context.route, context.token);
     this.signal.addEventListener('abort', () => archive.close());

@@ -14,11 +14,18 @@ const TOLERANCE_MS = 10;
 const LOST_MS = 1000;
 /** An error is made up for within this time. */
 const CATCH_UP_MS = { unseen: 80, shown: 400 };
-/** With less than this in hand, the camera's parts come too late for the player's latency. */
+/** With less than this buffered ahead, the camera's parts come too late for the player's latency. */
 const MARGIN_MS = 100;
 const LATENCY_STEP_MS = 200;
 /** WebRTC can wait no longer. */
 const LATENCY_MAX_MS = 2800;
+
+/**
+ * False too while the offset is unknown, and so NaN.
+ * @param {number} offsetMs
+ * @param {number} limitMs
+ */
+const isWithin = (offsetMs, limitMs) => Math.abs(offsetMs) < limitMs;
 
 export class Pacer {
   #sports;
@@ -59,10 +66,11 @@ export class Pacer {
     const { video, signal } = this.#overlay;
     await pause(-this.#behindMs - TOLERANCE_MS, signal);
     await video.play();
-    for (; !(Math.abs(this.#behindMs) < IN_STEP_MS); await pause(10, signal)) {
+    while (!isWithin(this.#behindMs, IN_STEP_MS)) {
       signal.throwIfAborted();
       if (this.#overlay.failure) throw this.#overlay.failure;
       video.playbackRate = Math.max(0.25, Math.min(1 + this.#behindMs / CATCH_UP_MS.unseen, 4));
+      await pause(10, signal);
     }
     signal.throwIfAborted();
   }
@@ -70,26 +78,31 @@ export class Pacer {
   /** Resolves when the overlay is closed, or one of the two has jumped or stopped. */
   async keepInStep() {
     const { video, signal } = this.#overlay;
-    for (; !signal.aborted; await pause(50, signal)) {
+    while (!signal.aborted) {
       // While the first stream is interrupted, this one goes on.
       const isAlone = this.#sports.player.live && this.#sports.standsStill;
       const behindMs = isAlone || Math.abs(this.#behindMs) < TOLERANCE_MS ? 0 : this.#behindMs;
-      if (!(Math.abs(behindMs) < LOST_MS)) return;
+      if (!isWithin(behindMs, LOST_MS)) return;
       const rate = Math.max(0.1, Math.min(1 + behindMs / CATCH_UP_MS.shown, 2));
       if (rate !== video.playbackRate) video.playbackRate = rate;
+      await pause(50, signal);
     }
   }
 
   /** Raises the player's latency, if the camera's parts arrive steadily but too late. */
   #makeRoom() {
-    const [{ player, shared }, { video }, now] = [this.#sports, this.#overlay, performance.now()];
-    const [before, end] = [this.#buffered.end, rangesOf(video).at(-1)?.end ?? 0];
+    const { player, shared } = this.#sports;
+    const { video } = this.#overlay;
+    const now = performance.now();
+    const before = this.#buffered.end;
+    const end = rangesOf(video).at(-1)?.end ?? 0;
     this.#buffered.end = end;
     if (end === before || !player.live || this.#sports.standsStill || now - this.#buffered.raisedAt < LOST_MS) return;
-    const inHandMs = (before - video.currentTime) * 1000 - this.#behindMs;
-    const [latency, target] = [player.latency ?? 0, shared.status.targetMs ?? 0];
-    // Until the playhead is placed, nothing is in hand.
-    if (inHandMs >= MARGIN_MS || latency < target - MARGIN_MS || latency + LATENCY_STEP_MS > LATENCY_MAX_MS) return;
+    const aheadMs = (before - video.currentTime) * 1000 - this.#behindMs;
+    const latency = player.latency ?? 0;
+    const target = shared.status.targetMs ?? 0;
+    // Until the playhead is placed, nothing counts as buffered ahead.
+    if (aheadMs >= MARGIN_MS || latency < target - MARGIN_MS || latency + LATENCY_STEP_MS > LATENCY_MAX_MS) return;
     shared.options.targetLatency = latency + LATENCY_STEP_MS;
     this.#buffered.raisedAt = now;
   }

@@ -55,7 +55,7 @@ export class Playback {
   }
 
   /**
-   * Runs an engine until it ends or `signal` aborts. Returns its error, or null. It stays on screen until `closeEngine`.
+   * Runs an engine until it ends or `signal` aborts, and returns its error or null. The caller then closes it.
    * @param {Engine} engine
    * @param {Route} route
    * @param {AbortSignal} signal

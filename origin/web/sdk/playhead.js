@@ -1,10 +1,6 @@
-// Follows the capture time on screen: measures the latency by it, and moves the stream's events and the position with it.
+// Follows the capture time on screen, from which come the latency, the viewer's position and the events' timing.
 
-/** @import { DataFeed } from './data.js' */
-/** @import { PlaybackState } from './playback-state.js' */
-/** @import { StreamStatus } from './status.js' */
-/** @import { Timeshift } from './timeshift.js' */
-/** @import { Engine } from './types.js' */
+/** @import { Engine, PlayerParts } from './types.js' */
 
 /** After a static screen's last frame, events go on by the clock, this much later. */
 const STILL_VIDEO_MS = 2000;
@@ -24,9 +20,7 @@ export class Playhead {
   #latencies = [];
   #parts;
 
-  /**
-   * @param {{video: HTMLVideoElement, status: StreamStatus, state: PlaybackState, timeshift: Timeshift, feed: DataFeed}} parts
-   */
+  /** @param {Pick<PlayerParts, 'video' | 'status' | 'state' | 'timeshift' | 'feed'>} parts */
   constructor(parts) {
     this.#parts = parts;
   }

@@ -76,7 +76,8 @@ export function parseMultivariant(text) {
     add({ folder: folderOf(lines[at + 1]), codec: codecs[0], width, height, bitrate, language: '' });
     const group = attribute(line, 'AUDIO');
     for (const audio of lines.filter((one) => isAudioLine(one) && attribute(one, 'GROUP-ID') === group)) {
-      const [folder, language] = [folderOf(attribute(audio, 'URI')), attribute(audio, 'LANGUAGE')];
+      const folder = folderOf(attribute(audio, 'URI'));
+      const language = attribute(audio, 'LANGUAGE');
       add({ folder, codec: codecs[1], width: 0, height: 0, bitrate: 0, language });
     }
   }
@@ -114,7 +115,9 @@ export function parseRecorded(text, path) {
 export function parsePlaylist(text) {
   /** @type {Playlist} */
   const playlist = { segments: [], next: null, edge: 0, partMs: 0, segmentMs: 0, others: [] };
-  let [seq, init, skd] = [0, '', ''];
+  let seq = 0;
+  let init = '';
+  let skd = '';
   for (const line of text.split(/\r?\n/)) {
     const [, tag, value] = /^#(?:EXT-X-)?([A-Z-]+):?(.*)/.exec(line) ?? [];
     const segment = playlist.segments.at(-1);

@@ -92,7 +92,8 @@ export class Preload {
     const { segments } = await archive.listing(track);
     const segment = segments.find(({ isGap, wall, durationMs }) => !isGap && wall + durationMs > start);
     if (!segment) return null;
-    const [video, done] = [document.createElement('video'), new AbortController()];
+    const video = document.createElement('video');
+    const done = new AbortController();
     const signal = firstOf([this.#closed.signal, done.signal]);
     try {
       const [init, media] = await Promise.all(

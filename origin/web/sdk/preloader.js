@@ -5,10 +5,7 @@ import { withQuery } from './request.js';
 import { serversFor } from './servers.js';
 import { parseSource } from './source.js';
 
-/** @import { PlaybackState } from './playback-state.js' */
-/** @import { Timeshift } from './timeshift.js' */
-/** @import { Token } from './token.js' */
-/** @import { PlayerOptions } from './types.js' */
+/** @import { PlayerParts } from './types.js' */
 
 export class Preloader {
   /** @type {Preload | null} */
@@ -17,7 +14,7 @@ export class Preloader {
   #onListed;
 
   /**
-   * @param {{options: PlayerOptions, token: Token, timeshift: Timeshift, state: PlaybackState}} parts
+   * @param {Pick<PlayerParts, 'options' | 'token' | 'timeshift' | 'state'>} parts
    * @param {() => void} onListed the timeshift now has the recording's length and languages
    */
   constructor(parts, onListed) {

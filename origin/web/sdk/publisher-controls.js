@@ -49,7 +49,7 @@ const SCREEN = 'M2 4h20v14H2zM4 6v10h16V6zM8 19h8v2H8zM12 7l4 4h-3v4h-2v-4H8z';
 const EYE = 'M1 12q11-14 22 0-11 14-22 0zM8 12a4 4 0 0 0 8 0 4 4 0 0 0-8 0z';
 /** A second click on Stop within this time does not go live again. */
 const RESTART_GUARD_MS = 1000;
-/** The messages of the others say all that a user can act on. */
+/** The errors that are shown with their technical reason. The others' messages say all that a user can act on. */
 const WITH_REASON = [
   'bad-address',
   'unsupported',
@@ -124,11 +124,16 @@ export class PublisherControls {
         host.start();
       }
     });
-    this.#mute.addEventListener('click', () => (publisher.audioMuted = !publisher.audioMuted));
-    this.#blank.addEventListener('click', () => (publisher.videoMuted = !publisher.videoMuted));
-    this.#share.addEventListener('click', () =>
-      publisher.sharingScreen ? publisher.stopSharing() : publisher.shareScreen(),
-    );
+    this.#mute.addEventListener('click', () => {
+      publisher.audioMuted = !publisher.audioMuted;
+    });
+    this.#blank.addEventListener('click', () => {
+      publisher.videoMuted = !publisher.videoMuted;
+    });
+    this.#share.addEventListener('click', () => {
+      if (publisher.sharingScreen) publisher.stopSharing();
+      else publisher.shareScreen();
+    });
     camera.addEventListener('change', () => publisher.useCamera(camera.value));
     microphone.addEventListener('change', () => publisher.useMicrophone(microphone.value));
     audio.addEventListener('change', () => publisher.useAudio(audio.value === 'music' ? 'music' : 'speech'));
@@ -160,7 +165,8 @@ export class PublisherControls {
 
   #showStage() {
     const { stream, state, videoMuted, sharingScreen, running } = this.#publisher;
-    const [track, isOpen] = [stream.getVideoTracks().at(0), stream.getTracks().length > 0];
+    const track = stream.getVideoTracks().at(0);
+    const isOpen = stream.getTracks().length > 0;
     if (track !== this.#shown) this.video.srcObject = track ? new MediaStream([track]) : null;
     this.#shown = track;
     // As in a mirror, which is what people expect of their own face. Viewers get it as it is.
@@ -205,7 +211,8 @@ export class PublisherControls {
   }
 
   #showChoices() {
-    const [publisher, { cameras, microphones }] = [this.#publisher, this.#devices];
+    const publisher = this.#publisher;
+    const { cameras, microphones } = this.#devices;
     const { camera, microphone, audio } = this.#selects;
     this.#fillDevices(camera, 'camera', cameras, publisher.sharingScreen ? null : publisher.camera);
     this.#fillDevices(microphone, 'microphone', microphones, publisher.microphone);

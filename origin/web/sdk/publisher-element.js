@@ -68,8 +68,12 @@ export class HeadwaterPublisher extends PublisherElementBase {
   }
 
   set token(token) {
-    if (typeof token === 'function') this.publisher.token = this.#tokenFunction = token;
-    else this.setAttribute('token', token ?? '');
+    if (typeof token !== 'function') {
+      this.setAttribute('token', token ?? '');
+      return;
+    }
+    this.#tokenFunction = token;
+    this.publisher.token = token;
   }
 
   /**

@@ -103,5 +103,6 @@ export function explainPublishing(error) {
     return new PublisherError(error.code === 'insecure-source' ? error.code : 'bad-address', error.reason);
   if (!(error instanceof NodeError)) return new PublisherError('publishing-failed', messageOf(error));
   const code = requestCode(error);
-  return new PublisherError(code, (code !== 'publishing-failed' && detailOf(error)) || error.message);
+  const detail = code === 'publishing-failed' ? '' : detailOf(error);
+  return new PublisherError(code, detail || error.message);
 }

@@ -21,7 +21,7 @@ const RECONNECTING = 'Connection lost, reconnecting';
 /** @type {Record<'bandwidth' | 'cpu', PublisherErrorCode>} */
 const LIMITATIONS = { bandwidth: 'weak-uplink', cpu: 'cpu-overloaded' };
 /**
- * What the next device that opens makes obsolete.
+ * The problems that end as soon as a device opens.
  * @type {PublisherErrorCode[]}
  */
 const FAILURES_TO_OPEN = ['permission-denied', 'screen-denied', 'device-busy', 'device-missing', 'capture-failed'];
@@ -101,7 +101,8 @@ export class Publisher extends PublisherBase {
 
   /** The cameras and the microphones. They have names and ids once the user has allowed one. */
   static async devices() {
-    const all = ((await navigator.mediaDevices?.enumerateDevices()) ?? []).filter(({ deviceId }) => deviceId);
+    const listed = (await navigator.mediaDevices?.enumerateDevices()) ?? [];
+    const all = listed.filter(({ deviceId }) => deviceId);
     return {
       cameras: all.filter(({ kind }) => kind === 'videoinput'),
       microphones: all.filter(({ kind }) => kind === 'audioinput'),
@@ -243,9 +244,14 @@ export class Publisher extends PublisherBase {
         else if (ended.signal.aborted) reject(new DOMException('The publisher was stopped.', 'AbortError'));
       };
       // Deferred, so that the state of the last run does not count, and listeners may call `stop`.
-      queueMicrotask(() => (ended.signal.aborted ? settle() : this.#publish(ended.signal, settle)));
+      queueMicrotask(() => {
+        if (ended.signal.aborted) settle();
+        else this.#publish(ended.signal, settle);
+      });
     });
-    [this.#run, this.#reconnection, this.error] = [{ ended, started }, null, null];
+    this.#run = { ended, started };
+    this.#reconnection = null;
+    this.error = null;
     this.#setState('connecting');
     return optional(started);
   }
@@ -261,7 +267,8 @@ export class Publisher extends PublisherBase {
 
   #end() {
     const run = this.#run;
-    [this.#run, this.stats] = [null, {}];
+    this.#run = null;
+    this.stats = {};
     run?.ended.abort();
     this.#capture.close();
   }
@@ -287,7 +294,8 @@ export class Publisher extends PublisherBase {
 
   /** @param {AbortSignal} signal */
   async #connect(signal) {
-    const [options, token] = [this.#options, this.#token];
+    const options = this.#options;
+    const token = this.#token;
     const { base, stream: path, token: inAddress, selection } = parseSource(options.src);
     // The addresses of the WHIP endpoint and of the built-in page name the stream too.
     const stream = path.replace(/^(whip|publish)\//, '');
@@ -327,15 +335,27 @@ export class Publisher extends PublisherBase {
   }
 
   async #openMedia() {
-    const [{ stream, camera, microphone }, capture] = [this.#options, this.#capture];
-    for (const kind of stream ? KINDS.filter((one) => !capture.track(one)) : []) {
-      const track = stream?.getTracks().find((one) => one.kind === kind && one.readyState === 'live');
-      // A track that the page has disabled stays so.
-      if (track && !track.enabled) capture.muted[kind] = true;
-      if (track) capture.put(track);
-    }
-    if (!stream) await capture.open(KINDS.filter((kind) => (kind === 'video' ? camera : microphone) !== false));
+    const { stream, camera, microphone } = this.#options;
+    const capture = this.#capture;
+    if (stream) this.#takePageTracks(stream);
+    else await capture.open(KINDS.filter((kind) => (kind === 'video' ? camera : microphone) !== false));
     if (this.#run && !capture.stream.active) throw new PublisherError('device-missing', 'there is no track to send');
+  }
+
+  /**
+   * Sends the page's track of each kind that has none yet.
+   * @param {MediaStream} stream
+   */
+  #takePageTracks(stream) {
+    const capture = this.#capture;
+    const missingKinds = KINDS.filter((kind) => !capture.track(kind));
+    for (const kind of missingKinds) {
+      const track = stream.getTracks().find((one) => one.kind === kind && one.readyState === 'live');
+      if (!track) continue;
+      // A track that the page has disabled stays so.
+      if (!track.enabled) capture.muted[kind] = true;
+      capture.put(track);
+    }
   }
 
   /** @param {() => Promise<void>} change */
@@ -359,26 +379,38 @@ export class Publisher extends PublisherBase {
    * @param {AbortSignal} signal
    */
   async #measure(reconnection, origins, signal) {
-    const [statistics, strain] = [new UplinkStats(), new Strain()];
-    for (let [before, frameless] = ['', 0]; !signal.aborted; await pause(MEASURE_MS, signal)) {
+    const statistics = new UplinkStats();
+    const strain = new Strain();
+    let framelessCount = 0;
+    let announced = '';
+    while (!signal.aborted) {
       const pc = reconnection.uplink?.pc;
       // The connection may close meanwhile.
       const stats = pc?.connectionState === 'connected' ? await statistics.measure(pc).catch(() => null) : null;
       if (signal.aborted) return;
       this.stats = stats ? { ...stats, node: origins.server.name } : {};
-      if (!stats) continue;
-      strain.note(stats, this.#encoding.bitrate);
-      frameless = stats.fps === 0 && this.#capture.expectsFrames && !strain.limitedBy ? frameless + 1 : 0;
-      if (frameless >= FRAMELESS_MAX) this.#report(new PublisherError('no-frames'));
-      else this.#solve(['no-frames']);
-      const [{ limitedBy }, { width = null, height = null }] = [strain, stats];
-      if (before === [limitedBy, width, height].join()) continue;
-      before = [limitedBy, width, height].join();
-      const code = limitedBy && LIMITATIONS[limitedBy];
-      this.#solve(Object.values(LIMITATIONS).filter((one) => one !== code));
-      if (code) this.#report(new PublisherError(code));
-      this.#emit('quality', { limitedBy, width, height });
+      if (stats) {
+        strain.note(stats, this.#encoding.bitrate);
+        const lacksFrames = stats.fps === 0 && this.#capture.expectsFrames && !strain.limitedBy;
+        framelessCount = lacksFrames ? framelessCount + 1 : 0;
+        if (framelessCount >= FRAMELESS_MAX) this.#report(new PublisherError('no-frames'));
+        else this.#solve(['no-frames']);
+
+        const quality = { limitedBy: strain.limitedBy, width: stats.width ?? null, height: stats.height ?? null };
+        const summary = JSON.stringify(quality);
+        if (summary !== announced) this.#announceQuality(quality);
+        announced = summary;
+      }
+      await pause(MEASURE_MS, signal);
     }
+  }
+
+  /** @param {PublisherEvents['quality']} quality */
+  #announceQuality(quality) {
+    const code = quality.limitedBy ? LIMITATIONS[quality.limitedBy] : null;
+    this.#solve(Object.values(LIMITATIONS).filter((other) => other !== code));
+    if (code) this.#report(new PublisherError(code));
+    this.#emit('quality', quality);
   }
 
   /** @param {PublisherError} problem */

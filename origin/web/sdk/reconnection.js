@@ -24,7 +24,7 @@ import { backOff, firstOf, nextEvent, pause } from './waiting.js';
 
 /** Statuses after which the node may have created a session whose answer was lost. */
 const UNANSWERED = [0, 502, 504];
-/** The cluster gives a lost origin's stream free within a second, and viewers wait for it. */
+/** The cluster releases a lost origin's stream within a second, and viewers wait for it. */
 const HANDOVER = { withinMs: 3000, retryMs: 100 };
 /** Sessions that end sooner, as in a browser without a usable network, are repeated ever more slowly. */
 const BRIEF_MS = 3000;
@@ -56,7 +56,9 @@ export class Reconnection {
   /** Sends the capture's present tracks, in a new session if need be. */
   async followCapture() {
     const { uplink } = this;
-    if (uplink && !(await uplink.follow(this.#owner.capture)) && uplink === this.uplink) this.#outdated.abort();
+    if (!uplink) return;
+    const hasFollowed = await uplink.follow(this.#owner.capture);
+    if (!hasFollowed && uplink === this.uplink) this.#outdated.abort();
   }
 
   /**
@@ -90,8 +92,12 @@ export class Reconnection {
   /** @param {AbortSignal} signal */
   async #runSession(signal) {
     const { origins, capture, encoding, token } = this.#owner;
-    const uplink = new Uplink(encoding, (isOut) => (isOut ? this.#owner.onLost(null) : this.#owner.onLive()));
-    [this.uplink, this.#outdated] = [uplink, new AbortController()];
+    const uplink = new Uplink(encoding, (isOut) => {
+      if (isOut) this.#owner.onLost(null);
+      else this.#owner.onLive();
+    });
+    this.uplink = uplink;
+    this.#outdated = new AbortController();
     // Listen before the offer: the connection may come up while the answer is being applied.
     uplink.pc.addEventListener('connectionstatechange', () => {
       if (uplink.pc.connectionState === 'connected' && this.uplink === uplink) this.#owner.onLive();
@@ -106,10 +112,17 @@ export class Reconnection {
     const { reached, lacksRelay } = uplink.session;
     const isUnreached = !reached && !this.#outdated.signal.aborted;
     this.#hasPublished ||= reached;
-    [this.#failures, this.#lostAt, this.#mayAskAgain] = [0, performance.now(), true];
-    this.#owner.onLost(isUnreached ? new PublisherError(lacksRelay ? 'turn-failed' : 'media-unreachable') : null);
-    if (next) [origins.server, this.#isUnexplained] = [next, true];
-    else await this.#findOutWhy(uplink, isUnreached, signal);
+    this.#failures = 0;
+    this.#lostAt = performance.now();
+    this.#mayAskAgain = true;
+    const unreachedCode = lacksRelay ? 'turn-failed' : 'media-unreachable';
+    this.#owner.onLost(isUnreached ? new PublisherError(unreachedCode) : null);
+    if (next) {
+      origins.server = next;
+      this.#isUnexplained = true;
+    } else {
+      await this.#findOutWhy(uplink, isUnreached, signal);
+    }
     this.count += 1;
     this.#briefSessions = this.#lostAt - openedAt < BRIEF_MS ? this.#briefSessions + 1 : 0;
     if (this.#briefSessions < 2) return;
@@ -140,7 +153,8 @@ export class Reconnection {
    * @param {AbortSignal} signal
    */
   async #afterFailure(error, usedToken, signal) {
-    const [{ origins, token }, failures] = [this.#owner, this.#failures];
+    const { origins, token } = this.#owner;
+    const failures = this.#failures;
     const isDenied = hasStatus(error, ...DENIED) && !(this.#hasPublished && awaitsOwnSlot(error, failures));
     if (isDenied && token.value !== usedToken) return;
     // A device that has slept has missed the renewal.
@@ -150,7 +164,8 @@ export class Reconnection {
       await this.#owner.awaitToken();
       return;
     }
-    const [isBusy, slug] = [hasStatus(error, 409), Object(error).slug];
+    const isBusy = hasStatus(error, 409);
+    const { slug } = Object(error);
     if (performance.now() - this.#lostAt < HANDOVER.withinMs && (isBusy || slug === 'no-quorum')) {
       this.#isUnexplained = true;
       await pause(HANDOVER.retryMs, signal);
@@ -158,7 +173,8 @@ export class Reconnection {
     }
     if (slug === 'no-location') throw new PublisherError('bad-address', 'the server there is no Headwater node');
     // A 409 on a retry is temporary: the node may still have our previous session.
-    if (isDenied || hasStatus(error, 400, 415, 422) || (isBusy && this.count === 0 && failures === 0)) throw error;
+    const isFirstOffer = this.count === 0 && failures === 0;
+    if (isDenied || hasStatus(error, 400, 415, 422) || (isBusy && isFirstOffer)) throw error;
     this.#failures += 1;
     this.#owner.onLost(isBusy && this.#hasPublished ? null : explainPublishing(error));
     if (hasStatus(error, ...UNANSWERED)) origins.noteLostAnswer();

@@ -60,14 +60,16 @@ export function formatOf({ codecs, height }, init) {
 }
 
 /**
- * A time in a gap plays from the gap's end. That would trap a viewer who steps back from there, who gets a time before it.
+ * The time to play. A time in a gap plays from the gap's end, so a viewer who steps back from there would never get
+ * past the gap. That viewer gets a time before the gap instead.
  * @param {Segment[]} playable
  * @param {number} time
  * @param {number} leftAt
  */
 function acrossGap(playable, time, leftAt) {
   const at = playable.findIndex(({ wall, durationMs }) => wall + durationMs > time);
-  const [before, after] = [playable[at - 1], playable[at]];
+  const before = playable[at - 1];
+  const after = playable[at];
   if (!before || after.wall < time + 1000 * SEAM_SECONDS || leftAt - after.wall > STEP_MS) return time;
   return before.wall + before.durationMs - Math.min(after.wall - time, STEP_MS);
 }
@@ -137,7 +139,8 @@ export class RecordedEngine {
    * @param {number} wall
    */
   seek(wall) {
-    const [{ video }, time] = [this.#context, this.#timeline.timeOf(wall)];
+    const { video } = this.#context;
+    const time = this.#timeline.timeOf(wall);
     if (time === null || !this.#isPlaced) return false;
     const isBuffered = rangesOf(video).some(({ start, end }) => start <= time && time < end);
     // A time within a gap maps to something later.
@@ -154,7 +157,7 @@ export class RecordedEngine {
       archive.tracks.filter(({ height }) => height === 0),
       this.#context.options.language,
     );
-    const tracks = [video, audio].filter((one) => !!one);
+    const tracks = [video, audio].filter((track) => track !== undefined && track !== null);
     const list = async (/** @type {RecordedTrack} */ track) => {
       const listing = await archive.listing(track);
       if (!listing.isComplete && this.#from > (listing.segments.at(-1)?.wall ?? 0)) await archive.extend(track);
@@ -163,11 +166,12 @@ export class RecordedEngine {
     const [lanes] = await Promise.all([Promise.all(tracks.map(list)), archive.listing(archive.tracks[0])]);
     const [{ segments, isComplete }] = lanes.map(({ listing }) => listing);
     const playable = segments.filter(({ isGap }) => !isGap);
-    // Where it still grows, the playhead needs a segment in hand.
+    // While the archive grows, the playhead stays a segment before its end.
     const latest = playable.at(isComplete ? -1 : -2) ?? playable.at(0);
     if (!latest) throw new PlayerError('no-recording');
     const wanted = Math.max(acrossGap(playable, this.#from, this.#leftAt), archive.range?.start ?? 0);
-    this.#from = Math.min(wanted, latest.wall + (isComplete ? latest.durationMs - 2000 * DRY_SECONDS : 0));
+    const latestStart = isComplete ? latest.wall + (latest.durationMs - 2000 * DRY_SECONDS) : latest.wall;
+    this.#from = Math.min(wanted, latestStart);
     const first = playable.find(({ wall, durationMs }) => wall + durationMs > this.#from) ?? latest;
     for (const lane of lanes) {
       const at = lane.listing.segments.findIndex(({ wall, durationMs }) => wall + durationMs / 2 > first.wall);
@@ -201,8 +205,11 @@ export class RecordedEngine {
    * @param {AbortSignal} signal
    */
   async #loadAll(signal) {
-    const [{ video }, [leader]] = [this.#context, this.#lanes];
-    for (let skipped = 0; ; signal.throwIfAborted()) {
+    const { video } = this.#context;
+    const [leader] = this.#lanes;
+    let skipped = 0;
+    for (;;) {
+      signal.throwIfAborted();
       const segment = leader.listing.segments.at(leader.next);
       if (!segment && leader.listing.isComplete) return;
       if (this.#isPlaced && this.#end - video.currentTime > AHEAD_SECONDS && this.#hasMediaAhead()) {
@@ -211,12 +218,13 @@ export class RecordedEngine {
       }
       const before = this.#lanes.map(({ next }) => next);
       try {
-        await (segment ? this.#loadRow(segment, signal) : this.#awaitGrowth(signal));
+        if (segment) await this.#loadRow(segment, signal);
+        else await this.#awaitGrowth(signal);
         skipped = 0;
       } catch (error) {
         if (hasStatus(error, ...UNAVAILABLE) && this.#isPlaced && this.#hasMediaAhead()) {
           // The buffer may outlast the outage.
-          this.#lanes.forEach((lane, at) => (lane.next = before[at]));
+          for (const [at, lane] of this.#lanes.entries()) lane.next = before[at];
           await pause(RETRY_MS, signal);
           continue;
         }
@@ -239,7 +247,8 @@ export class RecordedEngine {
    */
   async #loadRow(leading, signal) {
     const row = this.#lanes.flatMap((lane) => {
-      const [{ segments }, from] = [lane.listing, lane.next];
+      const { segments } = lane.listing;
+      const from = lane.next;
       while (segments[lane.next]?.wall <= leading.wall + leading.durationMs / 2) lane.next += 1;
       return segments.slice(from, lane.next).map((segment) => ({ lane, segment }));
     });
@@ -248,7 +257,8 @@ export class RecordedEngine {
       wanted.map(({ lane, segment }) => this.#archive.file(lane.track, segment.uri, signal)),
     );
     for (const [at, { lane, segment }] of wanted.entries()) {
-      const [init, buffer] = [await this.#loadInit(lane, segment, signal), /** @type {TrackBuffer} */ (lane.buffer)];
+      const init = await this.#loadInit(lane, segment, signal);
+      const buffer = /** @type {TrackBuffer} */ (lane.buffer);
       await buffer.configure(this.#renditionOf(lane), init, signal);
       if (segment === leading) {
         const { decodedAt } = buffer.read(files[at]);

@@ -42,20 +42,23 @@ export class Replay {
     const sports = this.#sports;
     const { player, angles } = sports;
     const to = parseTime(options.to ?? player.mediaTime ?? player.time);
-    const [from, rate] = [parseTime(options.from ?? to - DEFAULT_MS), Number(options.rate ?? 1)];
+    const from = parseTime(options.from ?? to - DEFAULT_MS);
+    const rate = Number(options.rate ?? 1);
     if (from >= to) throw new RangeError('a replay’s `from` must be before its `to`');
     if (!(rate >= 0.1 && rate <= 2)) throw new RangeError('a replay’s `rate` must be from 0.1 to 2');
     if (sports.isBlocked || !player.running) return false;
     const angle = options.angle ? angles.streamOf(options.angle) : angles.shown;
     this.#opening?.close();
-    const overlay = (this.#opening = new Overlay(sports, angle, 'replay'));
+    const overlay = new Overlay(sports, angle, 'replay');
+    this.#opening = overlay;
     const feed = new DataFeed((event) => sports.emit('replay-data', event));
     const timer = setTimeout(() => overlay.close(new Error('its video has not arrived')), STUCK_MS);
     try {
       if (player.stats.audioCodec && !player.stats.codec) throw new Error('the stream has no video');
       if (player.live && from > (player.mediaTime ?? Infinity)) throw new Error('that time is still to come');
       // Only the rendition that the viewer plays is known to be running, and no other must be encoded.
-      const maxHeight = (angle === angles.shown && angles.video.videoHeight) || Infinity;
+      const shownHeight = angle === angles.shown ? angles.video.videoHeight : 0;
+      const maxHeight = shownHeight || Infinity;
       await overlay.open({ from: () => from, to, maxHeight, onEvents: (events) => feed.add(events) });
       overlay.video.playbackRate = rate;
       await overlay.video.play();
@@ -75,14 +78,20 @@ export class Replay {
   }
 
   /**
-   * The score is in the player's own stream. What the player has not seen of that is played unseen.
+   * Gives a replay of another angle the events of the player's own stream, such as the score. If the player has not
+   * received those of that time, a hidden video loads them.
    * @param {DataFeed} feed
    * @param {Pick<RunningReplay, 'from' | 'to' | 'rate'>} replay
    * @param {AbortSignal} signal
    */
   async #addOwnEvents(feed, { from, to, rate }, signal) {
-    const [{ player, stream }, { history }] = [this.#sports, this.#sports.feed];
-    if (player.live && (history[0]?.due ?? this.#sports.playedFrom) <= from) return feed.add(history);
+    const { player, stream } = this.#sports;
+    const { history } = this.#sports.feed;
+    const knownFrom = history[0]?.due ?? this.#sports.playedFrom;
+    if (player.live && knownFrom <= from) {
+      feed.add(history);
+      return;
+    }
     if (signal.aborted) return;
     const unseen = new Overlay(this.#sports, stream, 'replay');
     signal.addEventListener('abort', () => unseen.close());
@@ -125,7 +134,8 @@ export class Replay {
    */
   #show(overlay, replay) {
     this.#shown?.close();
-    [this.#shown, this.running] = [overlay, replay];
+    this.#shown = overlay;
+    this.running = replay;
     overlay?.reveal();
     this.placeLive();
     this.#sports.captions.show();
@@ -139,8 +149,10 @@ export class Replay {
    * @param {number} to
    */
   async #follow(overlay, feed, to) {
-    const [{ player }, { video, signal }] = [this.#sports, overlay];
-    let [frameAt, moved] = [-Infinity, { time: 0, at: 0 }];
+    const { player } = this.#sports;
+    const { video, signal } = overlay;
+    let frameAt = -Infinity;
+    let moved = { time: 0, at: 0 };
     const reach = (/** @type {number} */ time) => {
       feed.advance(Math.min(time, to));
       const hasCaughtUp = player.live && time >= (player.mediaTime ?? Infinity);
@@ -150,14 +162,18 @@ export class Replay {
       frameAt = shownAt;
       reach(captured);
     });
-    for (; !signal.aborted; await pause(WATCH_MS, signal)) {
-      const [time, at] = [overlay.captureTime(), performance.now()];
+    while (!signal.aborted) {
+      const time = overlay.captureTime();
+      const at = performance.now();
       if (time !== moved.time) moved = { time, at };
       // A hidden tab shows no frames.
       if (at - frameAt > 5 * WATCH_MS) reach(time);
-      if (signal.aborted || at - moved.at < (overlay.failure ? 5 * WATCH_MS : STUCK_MS)) continue;
-      this.#show(null, null);
-      this.#sports.notify('no-replay', overlay.failure ?? new Error('its video has stopped'));
+      const patienceMs = overlay.failure ? 5 * WATCH_MS : STUCK_MS;
+      if (!signal.aborted && at - moved.at >= patienceMs) {
+        this.#show(null, null);
+        this.#sports.notify('no-replay', overlay.failure ?? new Error('its video has stopped'));
+      }
+      await pause(WATCH_MS, signal);
     }
   }
 }

@@ -29,7 +29,7 @@ export class RoomLink {
   #status;
   #token;
   /**
-   * The one that the node has for the connection.
+   * The token that the node has for the connection.
    * @type {string | null}
    */
   #tokenInUse = null;
@@ -44,7 +44,7 @@ export class RoomLink {
   /** @type {string | null} */
   #cursor = null;
   /**
-   * The one that the cursor is from.
+   * The id of the cluster that the cursor is from.
    * @type {string | null}
    */
   #cluster = null;
@@ -91,7 +91,8 @@ export class RoomLink {
 
   /** Gives the connection the fresh token. If the node refuses, as for another subject, a new connection gets it. */
   async #renew() {
-    const [socket, token] = [this.#socket, this.#token.value];
+    const socket = this.#socket;
+    const token = this.#token.value;
     if (!socket) return;
     const send = async () => {
       const answer = await this.send({ kind: 'token', token });
@@ -137,13 +138,18 @@ export class RoomLink {
     route.start();
     signal.addEventListener('abort', () => route.stop());
     this.#status.follow({ stream, route, servers, report: () => null }, signal);
-    for (let [tries, mayAskAgain] = [0, false]; ; tries += 1) {
+    let mayAskAgain = false;
+    for (let tries = 0; ; tries += 1) {
       const { server } = route;
       this.#tokenInUse = this.#token.value;
       const url = withQuery(`${server.url}/rooms/${stream}`, { token: this.#tokenInUse, name: options.name });
       const { hasOpened, code } = await this.#listen(url, firstOf([signal, route.leaving]));
       if (signal.aborted) return;
-      if (hasOpened) [tries, mayAskAgain, this.#reported] = [0, this.#token.hasFunction, null];
+      if (hasOpened) {
+        tries = 0;
+        mayAskAgain = this.#token.hasFunction;
+        this.#reported = null;
+      }
       this.#handlers.onLost(null);
       if (tries === REPORTED_TRIES && !this.#reported)
         this.#report(new PlayerError('unreachable', 'no WebSocket opens'));
@@ -252,7 +258,7 @@ export class RoomLink {
     if (kind === 'receipt' || kind === 'error') {
       this.#takeAnswer(/** @type {Receipt} */ (message));
     } else if (kind === 'welcome') {
-      // A token was meant for the last connection.
+      // All unanswered messages are sent again, except a token, which was meant for the last connection.
       for (const [id, asked] of this.#unanswered) if (asked.message.kind !== 'token') this.#try(id);
       this.#handlers.onMessage(message);
       if (this.#tokenInUse !== this.#token.value) this.#renew();
@@ -266,7 +272,7 @@ export class RoomLink {
   /** @param {Receipt} answer */
   #takeAnswer(answer) {
     const asked = this.#unanswered.get(answer.id);
-    // A limit that a repeat runs into says nothing about the first try.
+    // A repeat that hits the rate limit does not tell whether the first try has counted.
     const isUndecided = answer.kind === 'error' || (answer.reason === 'too-many' && Number(asked?.tries) > 1);
     // A token is in no hurry, so `present` repeats it more slowly.
     if (isUndecided && asked?.message.kind !== 'token') {

@@ -167,17 +167,18 @@ export class Room extends RoomBase {
 
   /** @param {RoomMessage} message */
   #show(message) {
-    const { player, replays = true } = this.#options;
-    // The room's history has old ones.
-    if (
-      message.kind === 'replay' &&
-      replays &&
-      player?.state === 'playing' &&
-      message.time > (player.mediaTime ?? 0) - STALE_REPLAY_MS
-    )
-      player.replay?.(/** @type {ReplayOptions} */ (message));
+    if (message.kind === 'replay') this.#startReplay(message);
     this.#emit(message.kind, message);
     this.#emit('message', message);
+  }
+
+  /** @param {RoomMessage} message */
+  #startReplay(message) {
+    const { player, replays = true } = this.#options;
+    if (!replays || player?.state !== 'playing') return;
+    // The room's history has old replays, which must not start.
+    const isRecent = message.time > (player.mediaTime ?? 0) - STALE_REPLAY_MS;
+    if (isRecent) player.replay?.(/** @type {ReplayOptions} */ (message));
   }
 
   /** @param {RoomState} state */

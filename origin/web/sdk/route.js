@@ -112,7 +112,7 @@ export class Route {
 
   start() {
     this.noteActivity();
-    this.#timer ??= setInterval(() => this.#tick(), TICK_MS);
+    this.#timer ??= setInterval(() => this.#checkSilence(), TICK_MS);
   }
 
   stop() {
@@ -139,7 +139,8 @@ export class Route {
     };
   }
 
-  #tick() {
+  /** Looks for a node that answers, if the current one has been silent for too long. */
+  #checkSilence() {
     if (!this.several || this.#search) return;
     const progress = this.media?.progress() ?? null;
     if (progress !== null && progress !== this.#progress) {
@@ -149,9 +150,11 @@ export class Route {
     this.#progress = progress;
     if (this.#pending === 0 && !this.media) return;
     const now = performance.now();
-    const suspect = now - this.#server.failedAt < AVOID_MS;
-    if (now - this.#lastActivity < (suspect ? SUSPECT_SILENCE_MS : this.#silenceLimitMs)) return;
-    const [server, limitMs] = [this.#server, this.#silenceLimitMs];
+    const isSuspect = now - this.#server.failedAt < AVOID_MS;
+    const allowedSilenceMs = isSuspect ? SUSPECT_SILENCE_MS : this.#silenceLimitMs;
+    if (now - this.#lastActivity < allowedSilenceMs) return;
+    const server = this.#server;
+    const limitMs = this.#silenceLimitMs;
     if (limitMs === STEADY_SILENCE_MS) this.media?.onSilence();
     this.findServer().then((found) => {
       // The node is up and merely slow: wait longer next time.
@@ -202,17 +205,20 @@ export class Route {
     const current = this.#server;
     if (current !== unwanted && (await lives(current, timeoutMs))) return current;
     const now = performance.now();
-    /** @param {Server} server */
-    const recent = ({ failedAt }) => Number(now - failedAt < AVOID_MS);
     // A node that refused is up and would answer first, so the others get a head start.
     /** @param {Server} server */
-    const full = ({ refusedAt }) => Number(now - refusedAt < AVOID_MS);
-    /** @param {Server} one */
-    const rank = (one) => 2 * full(one) + recent(one);
-    const all = this.#servers.list.filter((one) => one !== current).toSorted((a, b) => rank(a) - rank(b));
+    const hasRefused = ({ refusedAt }) => now - refusedAt < AVOID_MS;
+    /** @param {Server} server */
+    const rank = (server) => {
+      const forRefusal = hasRefused(server) ? 2 : 0;
+      const forFailure = now - server.failedAt < AVOID_MS ? 1 : 0;
+      return forRefusal + forFailure;
+    };
+    const others = this.#servers.list.filter((one) => one !== current).toSorted((a, b) => rank(a) - rank(b));
     const finished = new AbortController();
-    const candidates = [...all, current].map(async (server, index) => {
-      await pause(index * STAGGER_MS + full(server) * PROBE_MS, finished.signal);
+    const candidates = [...others, current].map(async (server, index) => {
+      const handicapMs = hasRefused(server) ? PROBE_MS : 0;
+      await pause(index * STAGGER_MS + handicapMs, finished.signal);
       if (finished.signal.aborted || !(await lives(server, timeoutMs))) throw new Error('no answer');
       return server;
     });
@@ -221,7 +227,10 @@ export class Route {
       .finally(() => finished.abort());
   }
 
-  /** @param {Server} server */
+  /**
+   * Makes `server` the current node. A change of node aborts `leaving`, and with it all that uses the old one.
+   * @param {Server} server
+   */
   #use(server, inOrder = false) {
     const previous = this.#server;
     this.allDown = false;

@@ -96,7 +96,8 @@ export class Servers {
       }
     }
     // Region outranks the time of discovery. The sort is stable, so the home node stays first.
-    this.list.sort((a, b) => Number(a.inOtherRegion ?? false) - Number(b.inOtherRegion ?? false));
+    const distanceOf = (/** @type {Server} */ server) => (server.inOtherRegion ? 1 : 0);
+    this.list.sort((a, b) => distanceOf(a) - distanceOf(b));
   }
 }
 

@@ -41,7 +41,8 @@ function linksOf(link, relation) {
  */
 export function iceServersOf(link) {
   return linksOf(link, 'ice-server').map(({ url, value }) => {
-    const [username, credential] = [value('username'), value('credential')];
+    const username = value('username');
+    const credential = value('credential');
     return username === undefined ? { urls: url } : { urls: url, username, credential };
   });
 }
@@ -175,10 +176,11 @@ export class Session {
     /** @param {string} name */
     const line = (name) => sdp.match(new RegExp(`^a=${name}:.*$`, 'm'))?.[0]?.trim();
     const candidates = this.#candidates.splice(0);
-    const lines = [line('ice-ufrag'), line('ice-pwd')];
-    const first = sdp.match(/^m=.*$/m)?.[0]?.trim();
-    if (!lines[0] || !lines[1] || !first) return;
-    lines.push(first, line('mid') ?? 'a=mid:0');
+    const user = line('ice-ufrag');
+    const password = line('ice-pwd');
+    const firstMedia = sdp.match(/^m=.*$/m)?.[0]?.trim();
+    if (!user || !password || !firstMedia) return;
+    const lines = [user, password, firstMedia, line('mid') ?? 'a=mid:0'];
     for (const candidate of candidates) {
       lines.push(candidate?.candidate ? `a=${candidate.candidate}` : 'a=end-of-candidates');
     }
@@ -243,15 +245,21 @@ export class Session {
    * @param {AbortSignal} signal
    */
   async forgotten(progress, signal) {
-    for (let [waitMs, silentMs] = [SILENCE_MS, 0]; !signal.aborted;) {
+    let waitMs = SILENCE_MS;
+    let silentMs = 0;
+    while (!signal.aborted) {
       const before = await progress();
       await pause(SILENCE_MS, signal);
       silentMs += SILENCE_MS;
-      if (before === null || (await progress()) !== before) [waitMs, silentMs] = [SILENCE_MS, 0];
+      if (before === null || (await progress()) !== before) {
+        waitMs = SILENCE_MS;
+        silentMs = 0;
+      }
       if (silentMs < waitMs || signal.aborted) continue;
       const exists = await this.exists();
       if (exists === false && (await progress()) === before) return 'forgotten';
-      [waitMs, silentMs] = [exists ? Math.min(2 * waitMs, SILENCE_MAX_MS) : SILENCE_MS, 0];
+      waitMs = exists ? Math.min(2 * waitMs, SILENCE_MAX_MS) : SILENCE_MS;
+      silentMs = 0;
     }
     return null;
   }

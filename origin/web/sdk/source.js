@@ -5,6 +5,8 @@ import { baseOf } from './servers.js';
 
 /** A recording's or a clip's playlist or MP4 file, directly or below a pass: the prefix, the path and the stream. */
 const RECORDED = /^(.*?)(\/vod\/(.+?)(?:\/-(?:\/~[^/]+)?\/(?:index|clip)|\/[^/]+\/index|\/clip))\.(?:m3u8|mp4)$/;
+/** A live stream's playlist: the prefix and the stream. */
+const LIVE_PLAYLIST = /^(.*?)\/hls\/(.+)\/index\.m3u8$/;
 const UNITS_MS = { ms: 1, s: 1000, m: 60_000, h: 3600_000, d: 24 * 3600_000 };
 
 /**
@@ -21,8 +23,9 @@ export function parseSource(src, page = window.location.href) {
     throw new PlayerError('bad-address', `“${src}” is not a URL`);
   }
   const [, vodPrefix, path, vodStream] = RECORDED.exec(url.pathname) ?? [];
-  const [, prefix = vodPrefix ?? '', stream = vodStream ?? url.pathname.slice(1).replace(/\/$/, '')] =
-    /^(.*?)\/hls\/(.+)\/index\.m3u8$/.exec(url.pathname) ?? [];
+  const [, hlsPrefix, hlsStream] = LIVE_PLAYLIST.exec(url.pathname) ?? [];
+  const prefix = hlsPrefix ?? vodPrefix ?? '';
+  const stream = hlsStream ?? vodStream ?? url.pathname.slice(1).replace(/\/$/, '');
   if (!src || !url.protocol.startsWith('http') || !validName(stream)) {
     throw new PlayerError('bad-address', `expected https://HOST/STREAM, not “${src}”`);
   }

@@ -79,7 +79,10 @@ export class SportsMenus {
     place.replaceChildren(this.#angle, this.#captions);
     for (const menu of [this.#angle, this.#captions])
       menu.onchange = () => host.setAttribute(menu.className, menu.value);
-    if (!sheet) (sheet = new CSSStyleSheet()).replaceSync(STYLE);
+    if (!sheet) {
+      sheet = new CSSStyleSheet();
+      sheet.replaceSync(STYLE);
+    }
     if (host.shadowRoot)
       host.shadowRoot.adoptedStyleSheets = [...new Set([...host.shadowRoot.adoptedStyleSheets, sheet])];
   }

@@ -33,7 +33,7 @@ export class Sports {
   #frameAt = -Infinity;
   /** How often the player's own video has jumped in time. */
   jumps = 0;
-  /** The capture time from which it has played without one. */
+  /** The capture time since which it has played without a jump. */
   playedFrom = Infinity;
   /** @type {Map<string, string>} */
   #announced = new Map();
@@ -71,7 +71,10 @@ export class Sports {
    */
   onFrame(captured, shownAt) {
     const hasJumped = Math.abs(captured - shownAt - (this.#offsets.at(-1) ?? NaN)) > JUMP_MS;
-    if (hasJumped) [this.jumps, this.#offsets] = [this.jumps + 1, []];
+    if (hasJumped) {
+      this.jumps += 1;
+      this.#offsets = [];
+    }
     if (this.#offsets.length === 0) this.playedFrom = captured;
     this.#frameAt = shownAt;
     this.#offsets = [...this.#offsets.slice(1 - CLOCK_FRAMES), captured - shownAt];
@@ -86,7 +89,9 @@ export class Sports {
   /** The capture time that the player's own video shows at a `performance.now()`. */
   shownAt(at = performance.now()) {
     const last = this.player.mediaTime ?? 0;
-    const time = at + [...this.#offsets].sort((a, b) => a - b)[this.#offsets.length >> 1];
+    const sorted = [...this.#offsets].sort((a, b) => a - b);
+    const medianOffset = sorted[Math.floor(sorted.length / 2)];
+    const time = at + medianOffset;
     return Math.abs(time - last) < FRAME_MS_MAX ? time : last;
   }
 
@@ -106,7 +111,8 @@ export class Sports {
    * @param {PlayerEvents[Type]} detail
    */
   announce(type, detail) {
-    const [before, now] = [this.#announced.get(type), JSON.stringify(detail)];
+    const before = this.#announced.get(type);
+    const now = JSON.stringify(detail);
     this.#announced.set(type, now);
     if (now !== before) this.emit(type, detail);
   }

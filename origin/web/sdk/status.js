@@ -49,7 +49,7 @@ export class StreamStatus {
    * @type {(Offer & {from: number}) | null}
    */
   offer = null;
-  /** Such a viewer learns only from the status that the stream has ended or begun again. */
+  /** Whether the viewer has gone back. Then only the status tells that the stream has ended or begun again. */
   isRewound = false;
   /** Asks the node now. */
   poll = async () => {};
@@ -97,7 +97,8 @@ export class StreamStatus {
 
   /** `performance.now()` may stand still while the device sleeps. */
   checkForSleep() {
-    const [before, now] = [this.#timeOrigin, Date.now() - performance.now()];
+    const before = this.#timeOrigin;
+    const now = Date.now() - performance.now();
     this.#timeOrigin = now;
     if (Math.abs(now - before) > SLEEP_MS) this.refresh();
   }
@@ -131,13 +132,15 @@ export class StreamStatus {
         this.roundTripMs = performance.now() - sentAt;
         this.#sample(Date.parse(status.time), sentAt, performance.now());
         this.#nodeTargetMs = status.target_latency_ms ?? null;
-        [this.hasVideo, this.hasAds, this.slate] = [status.has_video, status.has_ads, status.slate ?? null];
+        this.hasVideo = status.has_video;
+        this.hasAds = status.has_ads;
+        this.slate = status.slate ?? null;
         this.sports = status;
         this.wantsStandby = status.standby ?? false;
         this.languages = status.languages ?? [];
         this.recordedFrom = Date.parse(status.recorded_from ?? '') || null;
         if (!status.preview) this.#token.noteLifetime(query.token, status.access_left_ms);
-        // A service without memory grants a whole preview each time: the first one counts.
+        // A stateless webhook grants a whole preview at each request, so the earliest end counts.
         const from = Math.min(this.offer?.from ?? Infinity, performance.now() + (status.preview?.left_ms ?? 0));
         this.offer = status.preview ? { ...status.preview, from } : null;
         if (!signal.aborted) onAnswer?.();

@@ -67,7 +67,8 @@ export class Steering {
   noteArrival(track, wall, at) {
     // A transcoded track may still be catching up.
     if (wall < this.#edge - 1) return;
-    const [lag, before] = [at - wall, this.#gainedTo[track]];
+    const lag = at - wall;
+    const before = this.#gainedTo[track];
     const isSettling = before === undefined || at - this.#startedAt < SETTLING_MS;
     if (isSettling && lag < (before ?? Infinity) - GAIN_MIN_MS) {
       this.#gainedTo[track] = lag;

@@ -41,7 +41,8 @@ export class Tally {
 
   /** A wait for the stream is neither a start-up nor a stall. */
   noteNoStream() {
-    [this.#owesStartup, this.#standsSince] = [false, null];
+    this.#owesStartup = false;
+    this.#standsSince = null;
   }
 
   /** True once a minute. */
@@ -54,9 +55,9 @@ export class Tally {
   /** The start-up time, once; otherwise false. */
   takeStartup() {
     const { startupMs } = this.counts;
-    const owed = this.#owesStartup && startupMs !== null && Math.round(startupMs);
-    this.#owesStartup &&= startupMs === null;
-    return owed;
+    if (startupMs === null || !this.#owesStartup) return false;
+    this.#owesStartup = false;
+    return Math.round(startupMs);
   }
 
   /**
@@ -64,7 +65,8 @@ export class Tally {
    * @param {number} time by the stream's clock
    */
   event(state, time) {
-    const [{ stalls, reconnects }, now] = [this.counts, performance.now()];
+    const { stalls, reconnects } = this.counts;
+    const now = performance.now();
     const bsda = Math.round(this.#stoodMs + now - (this.#standsSince ?? now));
     return { e: 't', ts: Math.round(time), sta: cmcdState(state, this.hasStarted), bsa: stalls + reconnects, bsda };
   }

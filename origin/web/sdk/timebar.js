@@ -24,12 +24,11 @@ function clockOf(seconds) {
 function spoken(seconds, host) {
   const tag = /^[a-z]{2,3}\b/i.exec(host.closest('[lang]')?.getAttribute('lang') ?? '')?.[0] ?? 'en';
   const counts = hoursMinutesSeconds(seconds);
-  const words = ['hour', 'minute', 'second'].map((unit, at) =>
-    counts[at] || (at === 2 && seconds === 0)
-      ? counts[at].toLocaleString(tag, { style: 'unit', unit, unitDisplay: 'long' })
-      : '',
-  );
-  return words.filter(Boolean).join(' ');
+  const words = ['hour', 'minute', 'second'].flatMap((unit, at) => {
+    const isSpoken = counts[at] || (unit === 'second' && seconds === 0);
+    return isSpoken ? [counts[at].toLocaleString(tag, { style: 'unit', unit, unitDisplay: 'long' })] : [];
+  });
+  return words.join(' ');
 }
 
 export class TimeBar {
@@ -55,13 +54,18 @@ export class TimeBar {
     this.slider.addEventListener('change', () => {
       const range = this.#player?.seekable;
       this.#isDragging = false;
-      if (range)
-        this.#player?.seek((this.#player.recorded ? range.start : range.end) + this.slider.valueAsNumber * 1000);
+      if (this.#player && range) {
+        const zero = this.#player.recorded ? range.start : range.end;
+        this.#player.seek(zero + this.slider.valueAsNumber * 1000);
+      }
       this.show(this.#player, true);
     });
     // A drag that ends where it began fires no `change`.
+    const endDrag = () => {
+      this.#isDragging = false;
+    };
     for (const type of ['pointerup', 'pointercancel', 'blur'])
-      this.slider.addEventListener(type, () => setTimeout(() => (this.#isDragging = false)));
+      this.slider.addEventListener(type, () => setTimeout(endDrag));
   }
 
   /** The position in words. */
@@ -78,7 +82,8 @@ export class TimeBar {
    * @param {boolean} hasMoved by the viewer. A screen reader announces each change of the focused slider.
    */
   show(player, hasMoved = false) {
-    const [{ slider }, range] = [this, player?.seekable];
+    const { slider } = this;
+    const range = player?.seekable;
     this.#player = player;
     slider.hidden = !player || !range || (player.live && range.end - range.start < PAST_MIN_MS);
     if (!player || !range || slider.hidden) {
@@ -88,7 +93,8 @@ export class TimeBar {
     const { recorded, live, position } = player;
     const length = Math.round((range.end - range.start) / 1000);
     if (!this.#isDragging) {
-      const seconds = live ? 0 : ((position ?? range.start) - (recorded ? range.start : range.end)) / 1000;
+      const zero = recorded ? range.start : range.end;
+      const seconds = live ? 0 : ((position ?? range.start) - zero) / 1000;
       Object.assign(slider, { min: recorded ? 0 : -length, max: recorded ? length : 0, value: Math.round(seconds) });
     }
     const { valueAsNumber: value, min } = slider;

@@ -32,11 +32,14 @@ export class Timeshift {
   /** @type {Archive | null} */
   #archive = null;
   /**
-   * The selection's, which outlasts its archive.
+   * The selection's last known range, which outlasts its archive.
    * @type {TimeRange | null}
    */
   #known = null;
-  /** @type {TimeRange | null} */
+  /**
+   * What this player has seen being recorded of the live stream.
+   * @type {TimeRange | null}
+   */
   #recorded = null;
   /** The capture time of the newest live frame, if the viewer has watched live ever since. */
   liveFrameAt = Infinity;
@@ -60,11 +63,19 @@ export class Timeshift {
 
   /** @returns {TimeRange | null} */
   get range() {
-    if (this.selection) return (this.#known = this.#archive?.range ?? this.#known ?? this.preloaded?.range ?? null);
-    const [{ recordedFrom }, now] = [this.#status, this.#status.time()];
+    if (!this.selection) return this.#rangeOfPast();
+    this.#known = this.#archive?.range ?? this.#known ?? this.preloaded?.range ?? null;
+    return this.#known;
+  }
+
+  /** @returns {TimeRange | null} */
+  #rangeOfPast() {
+    const { recordedFrom } = this.#status;
+    const now = this.#status.time();
     // What this player has seen being recorded stays within reach after the recording.
-    if (recordedFrom) this.#recorded = { start: Math.min(recordedFrom, this.#recorded?.start ?? Infinity), end: now };
-    else if (this.#recorded) {
+    if (recordedFrom) {
+      this.#recorded = { start: Math.min(recordedFrom, this.#recorded?.start ?? Infinity), end: now };
+    } else if (this.#recorded) {
       const listedEnd = this.#archive?.isComplete ? this.#archive.range?.end : null;
       this.#recorded.end = listedEnd ?? Math.min(this.#recorded.end, this.liveFrameAt);
     }
@@ -73,7 +84,7 @@ export class Timeshift {
     return { start: Math.min(Math.max(since, end - this.windowMs), this.position ?? Infinity), end };
   }
 
-  /** The archive's, while that plays. */
+  /** The audio languages of the archive or the preloaded recording; null if neither names any. */
   get languages() {
     const listed = this.#archive?.tracks.length ? this.#archive : this.preloaded;
     const tags = listed?.tracks.map(({ language }) => language).filter(Boolean) ?? [];
@@ -88,7 +99,8 @@ export class Timeshift {
     const { range } = this;
     const before = this.position ?? (this.selection ? null : range?.end) ?? -Infinity;
     this.#leftAt = time < before ? before : Infinity;
-    if (!this.selection && (!this.windowMs || time > this.#status.time() - NEAR_LIVE_MS)) this.position = null;
+    const meansLive = !this.selection && (!this.windowMs || time > this.#status.time() - NEAR_LIVE_MS);
+    if (meansLive) this.position = null;
     else this.position = range ? Math.max(range.start, Math.min(time, range.end)) : time;
     if (this.isLive) this.reload();
     else this.liveFrameAt = Infinity;

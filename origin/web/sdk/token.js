@@ -17,9 +17,9 @@ const FUNCTION_TIMEOUT_MS = 10_000;
  */
 function expiryOf(token) {
   try {
-    return (
-      JSON.parse(atob((token ?? '').split('.')[1].replaceAll('-', '+').replaceAll('_', '/'))).exp * 1000 || Infinity
-    );
+    const [, payload] = (token ?? '').split('.');
+    const claims = JSON.parse(atob(payload.replaceAll('-', '+').replaceAll('_', '/')));
+    return claims.exp * 1000 || Infinity;
   } catch {
     return Infinity;
   }
@@ -70,7 +70,7 @@ export class Token extends EventTarget {
     return true;
   }
 
-  /** One for a single request, outside a run. */
+  /** A token for a single request, outside a run. */
   async once() {
     return typeof this.#source === 'function' ? this.#source() : this.value;
   }
@@ -99,7 +99,7 @@ export class Token extends EventTarget {
   }
 
   /**
-   * Plans the renewal from what a node has said about `value`. Its first word counts: a webhook grants anew each time.
+   * Plans the renewal by a node's answer about `value`. Only the first counts: a webhook grants anew each time.
    * @param {string | null} value
    * @param {number | null} [leftMs]
    */
@@ -135,7 +135,9 @@ export class Token extends EventTarget {
       if (!answered.signal.aborted) throw new Error('the token function has not answered');
       return null;
     });
-    const value = await Promise.race([(async () => source())(), late]).finally(() => answered.abort());
+    // As an async function, it turns a throw into a rejection.
+    const callSource = async () => source();
+    const value = await Promise.race([callSource(), late]).finally(() => answered.abort());
     if (value && typeof value !== 'string') throw new Error('the token function must return a string');
     if (!this.hasFunction) return;
     this.#isStale = false;
@@ -145,14 +147,16 @@ export class Token extends EventTarget {
   /** @param {string | null} [value] */
   #take(value) {
     clearTimeout(this.#timer);
-    [this.value, this.#expiresAt] = [value || null, null];
+    this.value = value || null;
+    this.#expiresAt = null;
     this.#plan();
     this.dispatchEvent(new Event('fresh'));
   }
 
   #stop() {
     clearTimeout(this.#timer);
-    [this.#isInUse, this.#expiresAt] = [false, null];
+    this.#isInUse = false;
+    this.#expiresAt = null;
     this.discard();
   }
 }

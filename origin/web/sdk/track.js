@@ -164,7 +164,9 @@ export class Track {
     const segment = segments.find((one) => one.seq === seq);
     const isOpen = next !== null && next.seq <= seq;
     const hasPart = segment && !segment.isGap && (part < segment.parts || (segment.isComplete && segment.parts === 0));
-    if (seq < 0 || ((isOpen || hasPart) && !(isMissing && failures > 1))) return;
+    const staysMissing = isMissing && failures > 1;
+    const mayRetry = (isOpen || hasPart) && !staysMissing;
+    if (seq < 0 || mayRetry) return;
     this.#isContiguous = segment !== undefined && !segment.isGap && part === segment.parts;
     this.#position = { seq: seq + 1, part: 0 };
   }
@@ -184,7 +186,8 @@ export class Track {
       if (segment) {
         this.#position = { seq: segment.seq, part: 0 };
         if (jumps) {
-          [this.hasBacklog, this.#backlogEnd] = [false, next ?? this.#position];
+          this.hasBacklog = false;
+          this.#backlogEnd = next ?? this.#position;
           this.#owner.onJump(this.#playlist);
         }
         if (segment.isComplete || !this.#needsWholeSegments) this.#requestAhead();
@@ -218,7 +221,8 @@ export class Track {
     // `switchTo` reports a failure.
     const loaded = seq === this.#position.seq ? await playlist.catch(() => null) : null;
     if (!loaded?.segments.some((one) => one.seq === seq && canStartAt(one))) return;
-    [this.rendition, this.#playlist] = [rendition, loaded];
+    this.rendition = rendition;
+    this.#playlist = loaded;
   }
 
   /** The current segment, if the playlist lists it. */
@@ -234,12 +238,15 @@ export class Track {
     const listed = (segment?.parts ?? 0) - part;
     const needed = segment?.isComplete ? 1 : Math.ceil((1.5 * this.roundTripMs) / this.#playlist.partMs);
     const count = Math.min(Math.max(listed, needed, 1), IN_FLIGHT_MAX);
-    return Array.from({ length: count }, (_, ahead) => this.#request(this.rendition, `${seq}.${part + ahead}.m4s`))[0];
+    const first = this.#request(this.rendition, `${seq}.${part}.m4s`);
+    for (let ahead = 1; ahead < count; ahead += 1) this.#request(this.rendition, `${seq}.${part + ahead}.m4s`);
+    return first;
   }
 
   async #loadNext() {
     const { seq, part } = this.#position;
-    const [segment, { rendition }] = [this.#listed(), this];
+    const segment = this.#listed();
+    const { rendition } = this;
     const isWhole = part === 0 && segment?.isComplete;
     const bytes = await this.#unlessStopped(this.#requestAhead());
     const { index, decodedAt } = this.#buffer.read(bytes);
@@ -289,7 +296,8 @@ export class Track {
    * @param {number} decodedAt
    */
   async #refresh(seq, decodedAt) {
-    const [{ rendition }, began] = [this, performance.now()];
+    const { rendition } = this;
+    const began = performance.now();
     this.#starts = [...this.#starts.slice(-1), { seq, decodedAt }];
     // A lasting failure also hits the next part.
     const playlist = await this.#owner.downloads

@@ -3,7 +3,7 @@ import { codecOf, pathOf } from './session.js';
 
 /** @import { Limitation, PublisherStats } from './publisher-types.js' */
 
-/** A limitation counts after so many more measurements with it than without, and ends likewise. */
+/** A limitation counts once this many more measurements have had it than not, and ends likewise. */
 const LASTING = 5;
 /** The node reports only the loss that is left after retransmissions, so those count too. */
 const WEAK_LOSS_PERCENT = 10;

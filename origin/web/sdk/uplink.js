@@ -19,7 +19,7 @@ const SILENCE_MS = 250;
 const UNANSWERED_PACKETS_MIN = 8;
 /** A node that answers by HTTP but not by WebRTC for this long is on another path now; sooner if the browser says so. */
 const PATH_LOST_MS = 2500;
-/** How long after the browser's word a silence is blamed on the change of network. */
+/** After the browser has reported a change of network, a silence is blamed on that for this long. */
 const NETWORK_CHANGE_MS = 10_000;
 
 export class Uplink {
@@ -58,7 +58,7 @@ export class Uplink {
       });
       this.#senders[kind] = transceiver.sender;
       if (kind !== 'video') continue;
-      const [wanted, repair] = codecsFor(codec ?? '');
+      const { wanted, repair } = codecsFor(codec ?? '');
       if (wanted.length === 0) throw new PublisherError('unsupported', `it lacks ${codec}`);
       transceiver.setCodecPreferences([...wanted, ...repair]);
     }
@@ -83,7 +83,8 @@ export class Uplink {
    */
   async follow(capture) {
     const changes = KINDS.map(async (kind) => {
-      const [sender, track] = [this.#senders[kind], capture.track(kind)];
+      const sender = this.#senders[kind];
+      const track = capture.track(kind);
       if (!sender) return !track;
       await sender.replaceTrack(track);
       return true;
@@ -104,7 +105,9 @@ export class Uplink {
   async watch(server, others, signal) {
     const finished = new AbortController();
     const until = firstOf([signal, finished.signal]);
-    const noteChange = () => (this.#networkChangedAt = performance.now());
+    const noteChange = () => {
+      this.#networkChangedAt = performance.now();
+    };
     window.addEventListener('online', noteChange, { signal: until });
     navigator.connection?.addEventListener('change', noteChange, { signal: until });
     const received = async () => (await this.#counts()).received;
@@ -131,28 +134,38 @@ export class Uplink {
   async #watchSilence(server, others, signal) {
     let isOut = false;
     let heard = { ...(await this.#counts()), at: performance.now() };
-    for (await pause(WATCH_MS, signal); !signal.aborted; await pause(WATCH_MS, signal)) {
-      const [counts, now] = [await this.#counts(), performance.now()];
-      // Null again once the browser has no route left.
-      if (heard.received === null || (counts.received ?? heard.received) !== heard.received) {
+    for (;;) {
+      await pause(WATCH_MS, signal);
+      if (signal.aborted) return null;
+      const counts = await this.#counts();
+      const now = performance.now();
+      if (heard.received === null || hasReceived(counts, heard)) {
         if (isOut) this.#onOutage(false);
-        [heard, isOut] = [{ ...counts, at: now }, false];
+        heard = { ...counts, at: now };
+        isOut = false;
         continue;
       }
       const hasMoved = now - this.#networkChangedAt < NETWORK_CHANGE_MS || counts.received === null;
-      if (now - heard.at < SILENCE_MS || (counts.sent - heard.sent < UNANSWERED_PACKETS_MIN && !hasMoved)) continue;
+      const expectsAnswer = hasMoved || counts.sent - heard.sent >= UNANSWERED_PACKETS_MIN;
+      if (now - heard.at < SILENCE_MS || !expectsAnswer) continue;
       const isUp = await lives(server, PROBE_MS);
       const next = isUp ? null : await firstAlive(others());
       // An acknowledgement may follow the probe's answer.
       if (!next) await pause(SILENCE_MS, signal);
-      if (((await this.#counts()).received ?? heard.received) !== heard.received) continue;
+      if (hasReceived(await this.#counts(), heard)) continue;
       if (next || (isUp && (hasMoved || now - heard.at > PATH_LOST_MS))) return next;
       if (!isUp && !isOut && !signal.aborted) this.#onOutage(true);
       isOut ||= !isUp;
     }
-    return null;
   }
 }
+
+/**
+ * Whether bytes have arrived between two counts. A count is null again once the browser has no route left.
+ * @param {{received: number | null}} now
+ * @param {{received: number | null}} before
+ */
+const hasReceived = (now, before) => now.received !== null && now.received !== before.received;
 
 /** @param {Server[]} servers */
 function firstAlive(servers) {

@@ -32,7 +32,8 @@ export class WebRtcStats {
 
   /** @param {RTCInboundRtpStreamStats | undefined} audio */
   #measureAudio(audio) {
-    const [buffered, emitted] = [audio?.jitterBufferDelay ?? 0, audio?.jitterBufferEmittedCount ?? 0];
+    const buffered = audio?.jitterBufferDelay ?? 0;
+    const emitted = audio?.jitterBufferEmittedCount ?? 0;
     const before = this.#audio;
     this.#audio = { buffered, emitted };
     this.audioBufferMs =

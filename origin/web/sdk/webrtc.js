@@ -14,7 +14,7 @@ import { aborted, backOff, firstOf, nextEvent, pause } from './waiting.js';
 
 /** How long the node may delay its answer until the stream is live. */
 const WAIT_SECONDS = 20;
-/** Of all players in the page: each takes one of HTTP/1.1's six connections. The others poll. */
+/** Limit for all players in the page, since each takes one of HTTP/1.1's six connections. Further players poll. */
 const WAITING_REQUESTS_MAX = 2;
 let waitingRequests = 0;
 /** Time to connect, if HTTP can take over. */
@@ -73,9 +73,9 @@ export class WebRtcEngine {
     const { route, isWaiting, hold } = this.#context;
     const done = route.trackRequest();
     const waits = isWaiting && waitingRequests < WAITING_REQUESTS_MAX;
-    waitingRequests += Number(waits);
+    if (waits) waitingRequests += 1;
     await this.#open(this.#connection, route.server, firstOf([signal, route.leaving]), { wait: waits }).finally(() => {
-      waitingRequests -= Number(waits);
+      if (waits) waitingRequests -= 1;
       done();
     });
     for (;;) {
@@ -83,7 +83,8 @@ export class WebRtcEngine {
       if (!this.#next || signal.aborted) return;
       hold.take();
       this.#connection.session.end();
-      [this.#connection, this.#next] = [this.#next, null];
+      this.#connection = this.#next;
+      this.#next = null;
     }
   }
 
@@ -154,12 +155,13 @@ export class WebRtcEngine {
       finished.abort();
     };
     this.#renew = renew;
-    const replaced = this.#moveTo(standby, firstOf([signal, finished.signal]));
+    const replaced = this.#handOverTo(standby, firstOf([signal, finished.signal]));
     const reason = await Promise.race([
       lost(connection.pc, hasFallback ? FALLBACK_AFTER_MS : undefined),
       connection.session.forgotten(() => connection.progress, until),
       aborted(until),
     ]);
+    // Without a reason, the route has left the node. A standby session is then faster than a new attempt.
     if (!reason && !this.#next && !signal.aborted && standby.isReady) {
       standby.wake();
       await Promise.race([replaced, nextEvent(standby, ['gone'], firstOf([signal, finished.signal]))]);
@@ -173,11 +175,11 @@ export class WebRtcEngine {
   }
 
   /**
-   * Hands over to the standby, if the time for that comes.
+   * Keeps a standby session, and makes it the next connection once it has been woken and has media.
    * @param {Standby} standby
    * @param {AbortSignal} signal
    */
-  async #moveTo(standby, signal) {
+  async #handOverTo(standby, signal) {
     const next = await standby.run(signal);
     if (!next) return;
     this.#next?.session.end();
@@ -204,7 +206,8 @@ export class WebRtcEngine {
       }
       tried.add(server);
       failed += 1;
-      if (!(await this.#connectNext(server, signal))) route.moveTo(server);
+      const error = await this.#connectNext(server, signal);
+      if (!error) route.moveTo(server);
     }
   }
 
@@ -235,7 +238,9 @@ export class WebRtcEngine {
       frame?.rtpTimestamp ?? this.#connection.video.receiver.getSynchronizationSources()[0]?.rtpTimestamp;
     if (timestamp === undefined) return null;
     const now = Math.round(this.#context.status.time());
-    const ageMs = ((now * TICKS_PER_MS - timestamp) | 0) / TICKS_PER_MS;
+    // `| 0` takes the difference modulo 2^32, with a sign.
+    const ageTicks = (now * TICKS_PER_MS - timestamp) | 0;
+    const ageMs = ageTicks / TICKS_PER_MS;
     return Math.abs(ageMs) < PLAUSIBLE_MS ? now - ageMs : null;
   }
 
@@ -270,8 +275,10 @@ export class WebRtcEngine {
   /** The layers that the publisher sends, largest first. */
   async qualities() {
     const url = this.#connection.session.layers;
+    if (!url) return [];
+    const response = await request(url);
     /** @type {Record<string, Quality[]>} */
-    const byLine = url ? await (await request(url)).json() : {};
+    const byLine = await response.json();
     return Object.values(byLine)
       .flat()
       .filter(({ bitrate }) => bitrate);

@@ -56,7 +56,9 @@ export class Clock {
   /** Passes time until `promise` has settled, and settles as it does. */
   async settle(promise) {
     let isSettled = false;
-    Promise.allSettled([promise]).then(() => (isSettled = true));
+    Promise.allSettled([promise]).then(() => {
+      isSettled = true;
+    });
     await this.until('a promise settles', () => isSettled);
     return promise;
   }

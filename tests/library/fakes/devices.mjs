@@ -4,8 +4,13 @@ const DEVICE_KINDS = { video: 'videoinput', audio: 'audioinput' };
 
 let tracksMade = 0;
 
+function newTrackId() {
+  tracksMade += 1;
+  return `track-${tracksMade}`;
+}
+
 export class FakeTrack extends EventTarget {
-  id = `track-${(tracksMade += 1)}`;
+  id = newTrackId();
   readyState = 'live';
   enabled = true;
   muted = false;

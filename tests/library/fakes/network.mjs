@@ -47,7 +47,9 @@ export class Network {
   intercept(pattern, answer, { times = Infinity } = {}) {
     const interceptor = { pattern, answer, left: times };
     this.#interceptors.push(interceptor);
-    return () => (interceptor.left = 0);
+    return () => {
+      interceptor.left = 0;
+    };
   }
 
   async #exchange(request) {

@@ -34,7 +34,9 @@ class Transceiver {
     this.sender = {
       track,
       transport,
-      replaceTrack: async (next) => void (this.sender.track = next),
+      replaceTrack: async (next) => {
+        this.sender.track = next;
+      },
       getParameters: () => ({ encodings: [{}] }),
       setParameters: async () => {},
     };

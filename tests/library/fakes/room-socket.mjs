@@ -38,14 +38,18 @@ export class FakeRoomSocket extends EventTarget {
   /** A browser does not say why a socket was refused. */
   #connect(url) {
     const node = this.#network.hosts.get(url.origin);
-    if (!node?.isUp) return this.close(CLOSED_ABNORMALLY);
+    if (!node?.isUp) {
+      this.close(CLOSED_ABNORMALLY);
+      return;
+    }
     this.#cluster = node.cluster;
     this.#stream = url.pathname.replace('/rooms/', '');
     try {
       this.#takeGrant(this.#cluster.access.authorize(url.searchParams.get('token'), 'play', this.#stream));
     } catch (error) {
       if (!(error instanceof Problem)) throw error;
-      return this.close(CLOSED_ABNORMALLY);
+      this.close(CLOSED_ABNORMALLY);
+      return;
     }
     if (this.readyState === FakeRoomSocket.CONNECTING) this.readyState = FakeRoomSocket.OPEN;
     this.#deliver({ kind: 'welcome', subject: this.#grant.subject, rights: RIGHTS });

@@ -302,7 +302,7 @@ declare class Token extends EventTarget {
 	 * @param {TokenSource} [source]
 	 */
 	replace(source?: TokenSource): boolean;
-	/** One for a single request, outside a run. */
+	/** A token for a single request, outside a run. */
 	once(): Promise<string | null>;
 	/** Makes `ready` ask the function again. */
 	discard(): void;
@@ -313,7 +313,7 @@ declare class Token extends EventTarget {
 	 */
 	ready(signal: AbortSignal, onFailure: (reason: string) => void): Promise<void>;
 	/**
-	 * Plans the renewal from what a node has said about `value`. Its first word counts: a webhook grants anew each time.
+	 * Plans the renewal by a node's answer about `value`. Only the first counts: a webhook grants anew each time.
 	 * @param {string | null} value
 	 * @param {number | null} [leftMs]
 	 */
@@ -572,7 +572,7 @@ declare class StreamStatus {
 	offer: (Offer & {
 		from: number;
 	}) | null;
-	/** Such a viewer learns only from the status that the stream has ended or begun again. */
+	/** Whether the viewer has gone back. Then only the status tells that the stream has ended or begun again. */
 	isRewound: boolean;
 	/** Asks the node now. */
 	poll: () => Promise<void>;
@@ -621,7 +621,7 @@ declare class Captions {
 	chosen: string | null;
 	toggle(): void;
 	update(): void;
-	/** They go with the audio, which stays live during a replay. */
+	/** Captions follow the audio, which stays live during a replay. */
 	show(): void;
 	#private;
 }
@@ -760,7 +760,7 @@ declare class Sports {
 	menus: SportsMenus;
 	/** How often the player's own video has jumped in time. */
 	jumps: number;
-	/** The capture time from which it has played without one. */
+	/** The capture time since which it has played without a jump. */
 	playedFrom: number;
 	player: Player;
 	kit: {
