@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use bytes::Bytes;
 use headwater_access::signing;
 use headwater_tests::cluster::Member;
 use headwater_tests::cluster::member::TIMEOUT;
@@ -49,36 +50,68 @@ pub(crate) async fn licensed_key(node: &Member, stream: &str, id: u128) -> u128 
     }
 }
 
-/// The number of frames that ffmpeg decodes from a recording's track, with the node's licence if it
-/// is encrypted. A frame that cannot be decoded is an error.
-pub(crate) async fn frames_in(node: &Member, stream: &str, recording: &str, track: &str) -> usize {
-    let (client, token) = (node.client(), token(json!({})));
-    let get = async |name: &str| {
-        let joint = if name.contains('?') { '&' } else { '?' };
-        let response = client.get(&format!("/vod/{stream}/-/{name}{joint}token={token}")).await;
-        response.ok().filter(|response| response.status == 200).expect(name).body
-    };
-    let playlist = get(&format!("{track}.m3u8?recording={recording}")).await;
-    let playlist = String::from_utf8_lossy(&playlist);
-    let mut media = Vec::new();
-    for line in playlist.lines() {
-        let init = line.strip_prefix("#EXT-X-MAP:URI=\"").map(|uri| uri.trim_end_matches('"'));
-        if let Some(name) = init.or(Some(line).filter(|line| !line.starts_with('#'))) {
-            media.extend(get(name).await);
+/// A recording's playlist or file. The request has a token.
+pub(crate) async fn download(node: &Member, path: &str) -> Bytes {
+    let joint = if path.contains('?') { '&' } else { '?' };
+    let response = node.client().get(&format!("{path}{joint}token={}", token(json!({})))).await;
+    let response = response.expect("a response");
+    assert_eq!(response.status, 200, "{path}: {}", String::from_utf8_lossy(&response.body));
+    response.body
+}
+
+/// Recorded media, as one file.
+pub(crate) struct Media {
+    pub(crate) bytes: Vec<u8>,
+    /// The content key, if it is encrypted.
+    pub(crate) key: Option<u128>,
+}
+
+impl Media {
+    /// All that a track's playlist lists, with the node's licence if it is encrypted.
+    pub(crate) async fn of_playlist(node: &Member, stream: &str, path: &str) -> Self {
+        let playlist = download(node, path).await;
+        let playlist = String::from_utf8_lossy(&playlist);
+        let (folder, _) = path.rsplit_once('/').expect("a path");
+        let mut bytes = Vec::new();
+        for line in playlist.lines() {
+            let init = line.strip_prefix("#EXT-X-MAP:URI=\"").map(|uri| uri.trim_end_matches('"'));
+            if let Some(name) = init.or(Some(line).filter(|line| !line.starts_with('#'))) {
+                bytes.extend(download(node, &format!("{folder}/{name}")).await);
+            }
         }
+        let mut key = None;
+        if let Some((_, id)) = playlist.split_once("KEYID=0x") {
+            let id = u128::from_str_radix(&id[..32], 16).expect("a key id");
+            key = Some(licensed_key(node, stream, id).await);
+        }
+        Self { bytes, key }
     }
-    let mut options = String::new();
-    if let Some((_, id)) = playlist.split_once("KEYID=0x") {
-        let id = u128::from_str_radix(&id[..32], 16).expect("a key id");
-        options = format!("-decryption_key {:032x}", licensed_key(node, stream, id).await);
+
+    /// The MD5 of each frame that ffmpeg puts out with `options`. A frame that cannot be decoded is
+    /// an error.
+    pub(crate) async fn frame_checksums(&self, node: &Member, options: &str) -> Vec<String> {
+        let file = node.data().with_extension("mp4");
+        std::fs::write(&file, &self.bytes).expect("a file");
+        let ffmpeg = "ffmpeg -v error -xerror";
+        let input = match self.key {
+            // Debian's ffmpeg decrypts fragments only from a pipe.
+            Some(key) => format!("cat \"$0\" | {ffmpeg} -decryption_key {key:032x} -i -"),
+            None => format!("{ffmpeg} -i \"$0\""),
+        };
+        let line = format!("{input} {options} -vsync 0 -f framemd5 -");
+        let ffmpeg = Program::start("sh", ["-c".as_ref(), line.as_ref(), file.as_os_str()]);
+        let output = ffmpeg.expect("ffmpeg").finish(TIMEOUT).await.expect("ffmpeg ends");
+        assert!(output.status.success() && output.err.is_empty(), "{line}: {}", output.err);
+        let frames = output.out.lines().filter(|line| line.starts_with("0,"));
+        // After the stream, two times, the duration and the size.
+        let checksum = |line: &str| line.split(',').nth(5).expect("a checksum").trim().to_owned();
+        frames.map(checksum).collect()
     }
-    let file = node.data().with_extension("mp4");
-    std::fs::write(&file, media).expect("a file");
-    // Debian's ffmpeg decrypts fragments only from a pipe.
-    let line =
-        format!("cat \"$0\" | ffmpeg -v error -xerror {options} -i - -vsync 0 -f framemd5 -");
-    let ffmpeg = Program::start("sh", ["-c".as_ref(), line.as_ref(), file.as_os_str()]);
-    let output = ffmpeg.expect("ffmpeg").finish(TIMEOUT).await.expect("ffmpeg ends");
-    assert!(output.status.success() && output.err.is_empty(), "{stream} {track}: {}", output.err);
-    output.out.lines().filter(|line| line.starts_with("0,")).count()
+}
+
+/// The number of frames that ffmpeg decodes from a recording's track.
+pub(crate) async fn frames_in(node: &Member, stream: &str, recording: &str, track: &str) -> usize {
+    let playlist = format!("/vod/{stream}/-/{track}.m3u8?recording={recording}");
+    let media = Media::of_playlist(node, stream, &playlist).await;
+    media.frame_checksums(node, "").await.len()
 }

@@ -1,99 +1,26 @@
-//! What earlier releases have written opens whole. The nodes run on a clock of the test's own, since
-//! the certificates in the folders expire.
+//! The data of release 8889048: shared rules, keys, a room with plain lots, and recordings.
 
-use std::path::Path;
-use std::process::Command;
-use std::time::{SystemTime, UNIX_EPOCH};
-
+use base64::Engine as _;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use bytes::Bytes;
 use headwater_tests::cluster::Member;
-use headwater_tests::cluster::claims::offer;
 use headwater_tests::cluster::member::{TIMEOUT, until};
 use headwater_tests::namespace::run_isolated;
 use headwater_tests::program::Program;
 use serde_json::{Value, json};
 
+use super::data::{claim, fixture, headwater, set_date, start, unpack};
 use crate::cluster::guards::support::{Scratch, answer_with};
 use crate::cluster::kept::{frames_in, is_revoked, licensed_key, token};
 use crate::cluster::rooms::{call, log_of, operate};
 
-const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures");
-const NAMES: [&str; 4] = ["eu-1", "eu-2", "eu-3", "us-1"];
 /// 2026-12-28, when all certificates were valid.
 const SOON_AFTER: i64 = 1_798_416_000;
-/// 2028-01-01, when all have expired.
-const A_YEAR_LATER: i64 = 1_830_297_600;
+const YEAR_2099_MS: u64 = 4_070_908_800_000;
+const KEY_ID: u128 = 0x7ccd_9dc0_cdd5_468a_0968_0000_0000_0000;
 const ROOM: &str = "auction/lot-7";
-const ROOM_LOG: &[u8] = include_bytes!("../../../fixtures/room-log-1.ndjson");
+const ROOM_LOG: &[u8] = include_bytes!("../../../../fixtures/room-log-1.ndjson");
 const CERTIFICATE: &str = "30e8af41b47e6a0425b925ddf46e3246e7957a5ed2516e8493e18a44af729076";
-
-/// Three origins and a relay on copies of released folders, not started yet.
-fn unpack(folder: &Path, archives: &[&str], date: i64) -> Vec<Member> {
-    std::fs::create_dir_all(folder).expect("a folder");
-    for archive in archives {
-        let archive = format!("{FIXTURES}/{archive}.tar.gz");
-        let unpacked = Command::new("tar").args(["xzf", &archive, "-C"]).arg(folder).status();
-        assert!(unpacked.is_ok_and(|status| status.success()), "the data can be unpacked");
-    }
-    let today = SystemTime::now().duration_since(UNIX_EPOCH).expect("a date").as_secs() as i64;
-    let member = |(index, name): (usize, &str)| {
-        // The address that the other nodes have stored for it.
-        let listen = format!("127.0.0.{}:4443", index + 1);
-        let role = if index < 3 { "origin" } else { "relay" };
-        let settings =
-            [("CLUSTER__LISTEN", &*listen), ("CLUSTER__NAME", name), ("CLUSTER__ROLE", role)];
-        let mut member =
-            Member::new(index, folder.join(format!("at-{name}")), &settings).expect("a node");
-        std::fs::rename(folder.join(name), member.data()).expect("its data");
-        if let Ok(config) = std::fs::read_to_string(folder.join(format!("{name}.toml"))) {
-            member.configure(&config).expect("its configuration");
-        }
-        member.wrap_command(&["env", "-C", folder.to_str().expect("a path")]);
-        member.use_fake_clock().expect("libfaketime");
-        member.set_clock(date - today).expect("its clock");
-        member
-    };
-    NAMES.into_iter().enumerate().map(member).collect()
-}
-
-async fn start(members: &mut [Member]) {
-    members.iter_mut().for_each(|member| member.launch(None).expect("the process starts"));
-    for member in members {
-        member.ready().await.expect("the node opens its data");
-    }
-}
-
-/// Publishes a stream, and returns its epoch and its first segment's number.
-async fn claim(node: &Member, stream: &str) -> (u64, u64) {
-    let request = http::Request::post(format!("/whip/{stream}?token={}", token(json!({}))));
-    let request = request.header("content-type", "application/sdp");
-    let granted = node.client().send(request, offer().into()).await.expect("a response");
-    assert_eq!(granted.status, 201, "{}", String::from_utf8_lossy(&granted.body));
-    let logged = || node.logged("publishing").into_iter().find(|line| line["stream"] == stream);
-    until("the node logs the publisher", || async { logged().is_some() })
-        .await
-        .expect("no timeout");
-    let line = logged().expect("the line");
-    (line["epoch"].as_u64().expect("an epoch"), line["first_group"].as_u64().expect("a number"))
-}
-
-#[test]
-fn data_of_the_first_release_opens_and_sequence_numbers_continue() {
-    run_isolated(async {
-        let scratch = Scratch::new("released-1");
-        let mut members = unpack(&scratch.0, &["cluster-data-1"], SOON_AFTER);
-        start(&mut members).await;
-        until("all former nodes are known", || async {
-            let nodes =
-                members[0].poll_status().await["nodes"].as_array().cloned().unwrap_or_default();
-            let voters = nodes.iter().filter(|node| node["voter"] == true).count();
-            nodes.len() == 4 && voters == 3 && nodes.iter().all(|node| node["state"] == "up")
-        })
-        .await
-        .expect("three origins and a relay");
-        assert_eq!(members[3].status().await.expect("a status")["gateways"], 1);
-        assert!(claim(&members[1], ROOM).await.1 > 61_458_311);
-    });
-}
 
 #[test]
 fn data_of_the_second_release_opens_whole() {
@@ -104,24 +31,18 @@ fn data_of_the_second_release_opens_whole() {
         start(&mut members[1..]).await;
         for node in &members[1..] {
             assert!(is_revoked(node, "refund-1").await && is_revoked(node, "refund-2").await);
-            assert_eq!(log_of(node, ROOM).await, ROOM_LOG);
+            check_rules(node).await;
             assert_eq!(certificate_of(node).await, CERTIFICATE);
         }
         check_room(&members[1]).await;
         start(&mut members[..1]).await;
+        for node in &members {
+            assert_eq!(log_of(node, ROOM).await, ROOM_LOG);
+        }
         check_cluster(&members[1]).await;
         check_recordings(&members[3]).await;
-        let exported = format!("{FIXTURES}/room-log-1.ndjson");
-        let verify = Program::start(
-            headwater_tests::node::binary().expect("the node").to_str().expect("a path"),
-            ["room", "verify", &exported],
-        );
-        let verified = verify.expect("the command").finish(TIMEOUT).await.expect("it ends");
-        assert!(
-            verified.status.success() && verified.out.contains("f962cd48da5f"),
-            "{}",
-            verified.err
-        );
+        let verified = headwater(&["room", "verify", &fixture("room-log-1.ndjson")]).await;
+        assert!(verified.contains("25 entries, the last with hash f962cd48da5f"), "{verified}");
 
         // The room goes on under the newer rules, and older programs no longer open the folders.
         operate(&members[0], "POST", &format!("{ROOM}/-/lots/7/close"), &Value::Null).await;
@@ -132,6 +53,27 @@ fn data_of_the_second_release_opens_whole() {
             .await
             .expect("no timeout");
     });
+}
+
+/// The node applies `[auth]`, `[[drm]]` and `[[ads]]`.
+async fn check_rules(node: &Member) {
+    let status_of = async |query: &str| {
+        let request = http::Request::get(format!("/play/cam2/-/status{query}"));
+        let request = request.header("x-forwarded-for", "203.0.113.9");
+        node.client().send(request, Bytes::new()).await.expect("a response")
+    };
+    assert_eq!(status_of("?user=studio&pass=wrong").await.status, 401);
+    let status = status_of("?user=studio&pass=a-made-up-password").await;
+    let status: Value = serde_json::from_slice(&status.body).expect("JSON");
+    assert_eq!(status["slate"], "https://www.example.org/back-soon.png", "{status}");
+    // Only an origin with `[[drm]]` in its file has keys, but all know which streams need one.
+    let ask_for_licence = async |stream: &str| {
+        let path = format!("/drm/clearkey?stream={stream}&token={}", token(json!({})));
+        let key_id = BASE64_URL_SAFE_NO_PAD.encode(KEY_ID.to_be_bytes());
+        call(node, "POST", &path, &json!({ "kids": [key_id] })).await
+    };
+    assert_eq!(ask_for_licence("paid/film").await.1["type"], "key-unavailable");
+    assert_eq!(ask_for_licence("cam1").await.0, 404);
 }
 
 /// The old room runs a sale, and its log goes on from the old one.
@@ -146,8 +88,11 @@ async fn check_sale(relay: &Member) {
         operate(relay, method, &format!("{ROOM}/-/{resource}"), &body).await;
     }
     let log = log_of(relay, ROOM).await;
-    let report = headwater_room::verify::Audit::default().run(&log[..]).expect("an intact log");
-    assert!(log.starts_with(ROOM_LOG) && report.replayed_lots == Some(1));
+    assert!(log.starts_with(ROOM_LOG));
+    let file = relay.data().with_extension("ndjson");
+    std::fs::write(&file, log).expect("a file");
+    let verified = headwater(&["room", "verify", file.to_str().expect("a path")]).await;
+    assert!(verified.contains("follows the rules"), "{verified}");
 }
 
 async fn certificate_of(node: &Member) -> String {
@@ -182,9 +127,7 @@ async fn check_cluster(node: &Member) {
     }
     let folder = node.data().with_extension("joiner");
     let mut joiner = Member::new(4, folder, &[("CLUSTER__ROLE", "relay")]).expect("a node");
-    joiner.use_fake_clock().expect("libfaketime");
-    let today = SystemTime::now().duration_since(UNIX_EPOCH).expect("a date").as_secs() as i64;
-    joiner.set_clock(SOON_AFTER + 60 - today).expect("its clock");
+    set_date(&mut joiner, SOON_AFTER + 60);
     let sponsor = std::net::SocketAddr::new(node.http.ip(), 4443);
     joiner.launch(Some((sponsor, &node.token().await.expect("a token")))).expect("it starts");
     joiner.ready().await.expect("it joins");
@@ -208,6 +151,10 @@ async fn check_room(node: &Member) {
         ])
     );
     assert_eq!(json!([room["lots"][0]["price"], room["lots"][1]["price"]]), json!([13_000, 5_500]));
+    let (open, waiting, unsold) = (&room["lots"][1], &room["lots"][2], &room["lots"][3]);
+    assert_eq!(open["closes_at"], Value::Null);
+    assert_eq!(waiting["opens_at"], YEAR_2099_MS);
+    assert_eq!(unsold["bids"], 0);
     assert_eq!(
         columns("polls", &["poll", "state"]),
         json!([["break", "closed"], ["next", "open"], ["sound", "closed"]])
@@ -236,7 +183,7 @@ async fn check_room(node: &Member) {
 }
 
 async fn check_recordings(node: &Member) {
-    let key = licensed_key(node, "paid/film", 0x7ccd_9dc0_cdd5_468a_0968_0000_0000_0000).await;
+    let key = licensed_key(node, "paid/film", KEY_ID).await;
     assert_eq!(key, 0x5549_ad67_0aea_ff9f_aafb_6bca_ca74_ce7f);
     let spooled = "20261227T043417.676Z";
     let last_segment =
@@ -252,24 +199,4 @@ async fn check_recordings(node: &Member) {
             assert_eq!(frames_in(node, stream, recording, track).await, frames, "{stream} {track}");
         }
     }
-}
-
-#[test]
-fn after_a_year_origins_come_back_and_a_relay_says_what_to_do() {
-    run_isolated(async {
-        let scratch = Scratch::new("released-expired");
-        let mut members = unpack(&scratch.0, &["cluster-data-2"], A_YEAR_LATER);
-        start(&mut members[..3]).await;
-        assert_eq!(log_of(&members[2], ROOM).await, ROOM_LOG);
-        let join_token = members[0].token().await.expect("a token");
-        let relay = &mut members[3];
-        relay.launch(None).expect("the process starts");
-        let (status, answer) = answer_with(&relay.client(), "/readyz", "certificate expired").await;
-        assert!(status == 503 && answer.contains("empty data folder and a new token"), "{answer}");
-
-        relay.kill().await.expect("it was running");
-        std::fs::remove_dir_all(relay.data()).expect("its data");
-        relay.launch(Some((([127, 0, 0, 1], 4443).into(), &join_token))).expect("it starts");
-        relay.ready().await.expect("the remedy works");
-    });
 }
