@@ -341,7 +341,7 @@ impl Cluster {
         self.inner.disk_space.set_waiting(false);
         match &self.inner.mode {
             Mode::Origin { raft, .. } => {
-                if let Err(error) = raft.shutdown().await {
+                if let Err(error) = raft.try_shutdown().await {
                     tracing::warn!(%error, "raft did not shut down cleanly");
                 }
             }

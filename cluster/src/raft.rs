@@ -32,13 +32,12 @@ openraft::declare_raft_types!(
         Node = PeerAddress,
 );
 
-/// The settings that safety depends on. Every configuration extends them (`..safe_config()`).
+/// The settings that keep a healthy leader in place. Every configuration extends them (`..safe_config()`).
 #[must_use]
 pub fn safe_config() -> openraft::Config {
     openraft::Config {
-        // A leader replicates entries before they are on its own disk. If it crashed then and
-        // resumed as leader of the same term (openraft's default), it would reuse their indexes for
-        // other entries, and replicas would diverge permanently.
+        // By default a leader that restarts campaigns at once and without a pre-vote, which can
+        // unseat its successor.
         enable_leader_restore: Some(false),
         // Keeps a partitioned node from disrupting the others when it returns.
         enable_pre_vote: Some(true),

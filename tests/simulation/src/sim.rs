@@ -11,7 +11,7 @@
 //!
 //! `tests/run long simulation day` runs many seeds, and lists all that fail. `tests/run long replay
 //! day --seed=N` repeats one: a seed fixes faults, network, disks, workload and election timeouts,
-//! but not openraft's tick phase or the polling order of tokio's `select!`.
+//! but not the polling order of tokio's `select!`.
 
 mod bidders;
 mod chaos;
@@ -39,8 +39,8 @@ const BUG_SEEDS_MAX: u64 = 400;
 struct Options {
     /// A planted bug: votes are given before they are durable.
     vote_unsynced: bool,
-    /// A planted bug: a restarted leader resumes in the same term.
-    leader_restore: bool,
+    /// A planted bug: entries are acknowledged before they are durable.
+    entries_unsynced: bool,
     /// A planted bug: a dead owner's stream is released with possibly stale numbers.
     guessed_numbers: bool,
     /// Inject only faults that cause elections: isolate one node and crash others.
@@ -195,8 +195,12 @@ fn must_be_caught(first: u64, options: Options) {
     let catches = |seed| Some((seed, run(seed, options).err()?));
     let caught = (first..first + BUG_SEEDS_MAX).find_map(catches);
     let (seed, error) = caught.expect("a seed detects the bug");
-    let healthy =
-        Options { vote_unsynced: false, leader_restore: false, guessed_numbers: false, ..options };
+    let healthy = Options {
+        vote_unsynced: false,
+        entries_unsynced: false,
+        guessed_numbers: false,
+        ..options
+    };
     let passed = run(seed, healthy);
     assert!(passed.is_ok(), "seed {seed}, with the bug: {error}; without it: {passed:?}");
 }
@@ -218,8 +222,8 @@ fn a_vote_that_is_not_synced_is_caught() {
 }
 
 #[test]
-fn a_leader_that_resumes_its_term_after_a_crash_is_caught() {
-    must_be_caught(3, Options { leader_restore: true, restarts: true, ..Options::default() });
+fn entries_that_are_not_synced_are_caught() {
+    must_be_caught(0, Options { entries_unsynced: true, restarts: true, ..Options::default() });
 }
 
 #[test]

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::Rng;
+use super::{Options, Rng};
 use headwater_cluster::id::NodeId;
 use headwater_cluster::raft::{Entry, Vote};
 use headwater_cluster::simulated::{
@@ -29,6 +29,8 @@ struct DiskState {
     delay_max: u64,
     /// Planted bug: votes are reported as durable but written later.
     vote_unsynced: bool,
+    /// Planted bug: entries are reported as durable when their sync begins.
+    entries_unsynced: bool,
     rng: Rng,
     /// For traces.
     node: NodeId,
@@ -84,14 +86,15 @@ impl DiskState {
 }
 
 impl SimDisk {
-    pub(super) fn new(node: NodeId, rng: Rng, vote_unsynced: bool) -> Self {
+    pub(super) fn new(node: NodeId, rng: Rng, options: Options) -> Self {
         Self(Arc::new(Mutex::new(DiskState {
             durable: Recovered::default(),
             waiting: VecDeque::new(),
             syncing: false,
             process: 0,
             delay_max: 4_000,
-            vote_unsynced,
+            vote_unsynced: options.vote_unsynced,
+            entries_unsynced: options.entries_unsynced,
             rng,
             node,
         })))
@@ -178,7 +181,7 @@ struct Handle {
 }
 
 impl Journal for Handle {
-    fn submit(&self, write: Write, done: Option<Done>) -> Pending {
+    fn submit(&self, write: Write, mut done: Option<Done>) -> Pending {
         let mut disk = self.disk.0.lock();
         if disk.process != self.process {
             return Box::pin(async { Err(io::Error::other("this process is gone")) });
@@ -194,8 +197,13 @@ impl Journal for Handle {
         }
         let sync = done.is_some() && !disk.syncing;
         disk.syncing |= sync;
+        let is_reported_early = disk.entries_unsynced && matches!(write, Write::Append(_));
+        let early = done.take_if(|_| is_reported_early);
         disk.waiting.push_back((write, done));
         drop(disk);
+        if let Some(done) = early {
+            done(Ok(()));
+        }
         if sync {
             tokio::spawn(self.disk.clone().sync(self.process));
         }

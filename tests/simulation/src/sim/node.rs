@@ -57,7 +57,7 @@ impl SimNode {
     pub(super) fn new(id: NodeId, mut rng: Rng, options: Options) -> Self {
         Self {
             id,
-            disk: SimDisk::new(id, rng.fork(), options.vote_unsynced),
+            disk: SimDisk::new(id, rng.fork(), options),
             incarnation: Incarnation(0),
             running: None,
             rate: rng.range(800, 1_250),
@@ -93,7 +93,6 @@ impl SimNode {
             election_timeout_min: election,
             election_timeout_max: election + 1,
             enable_pre_vote: Some(!self.options.fast_elections),
-            enable_leader_restore: Some(self.options.leader_restore),
             // Small, so that snapshots are constantly built, sent and installed.
             snapshot_policy: SnapshotPolicy::LogsSinceLast(12),
             max_in_snapshot_log_to_keep: 3,
