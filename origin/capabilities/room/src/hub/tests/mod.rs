@@ -4,6 +4,7 @@ mod chat;
 mod closings;
 mod logs;
 mod outages;
+mod released;
 mod sales;
 mod series;
 
