@@ -17,6 +17,7 @@ use headwater_sports::Sports;
 use headwater_webrtc::WebRtcService;
 
 use crate::app::App;
+use crate::backup::Backups;
 
 /// A capability has a field only if the node's own routes or commands call it.
 pub(crate) struct Capabilities {
@@ -65,6 +66,7 @@ impl Capabilities {
             webrtc.clone(),
             Mesh::new(context, Arc::clone(&app.bridge)),
             rooms.clone(),
+            Arc::new(Backups { context: Arc::clone(context), hub: Arc::clone(&rooms.hub) }),
             DrmService::new(context, keys, versions.releases()),
             versions,
             recordings.clone(),

@@ -29,7 +29,7 @@ pub fn http_head(bytes: &[u8]) {
 
 /// A backup's archive.
 pub fn backup(bytes: &[u8]) {
-    drop(headwater_room::backup::read(bytes, None));
+    drop(crate::backup::read(bytes, None));
 }
 
 /// Datagrams for the SRT port, each with a two-byte prefix.

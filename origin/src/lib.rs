@@ -4,6 +4,7 @@
 mod access;
 mod app;
 pub mod assets;
+mod backup;
 mod bind_errors;
 mod capabilities;
 pub mod cli;

@@ -30,11 +30,13 @@ export const CONCERNS = {
   'origin/capabilities/sources/': 'asleep backup data remotes settings',
   'origin/capabilities/sports/': 'data match sports',
   'origin/protocols/srt/': 'access backup badlink data matrix remotes protocols::srt::',
+  'origin/base/sale/': 'match rooms cluster::rooms::',
   'origin/base/tls/': 'https-load tokens access::changes:: access::cluster:: access::tls::',
   'origin/protocols/transcode/': 'library recorded renditions cluster::renditions:: protocols::renditions::',
   'origin/capabilities/webrtc/': 'drain events firewall layers publisher renditions',
   'origin/protocols/whip/': 'layers loss matrix publisher static-screen',
   'origin/src/': 'access drain pages screens tutorial access:: cluster::guards::',
+  'origin/src/backup/': 'cluster::rooms::backup::',
   'origin/src/demo/': 'match rooms screens',
 
   'origin/web/': 'pages screens tokens',

@@ -19,7 +19,7 @@ use hyper_util::rt::TokioExecutor;
 use tokio::runtime::Runtime;
 
 use super::{FindArgs, client, print, print_error};
-use headwater_room::backup::{self, Contents, Decrypting, ENCRYPTED, Encrypting};
+use crate::backup::{self, Contents, Decrypting, ENCRYPTED, Encrypting};
 
 /// A node that sends nothing for this long has failed.
 const SILENCE_MAX: Duration = Duration::from_secs(60);

@@ -7,7 +7,7 @@ use crate::{read_toml, root};
 
 /// The folders of the crates, from the bottom up. A crate depends only on those in earlier layers.
 const LAYERS: &[&[&str]] = &[
-    &["media", "origin/base/tls"],
+    &["media", "origin/base/tls", "origin/base/sale"],
     &["sfu", "relay", "cluster", "origin/base/access"],
     &["origin/base/live"],
     &[
@@ -41,6 +41,7 @@ const CAPABILITIES: &[&str] = &[
 /// Crates that may use less than the layers below them.
 const NARROW: &[(&str, &[&str])] = &[
     ("origin/base/tls", &[]),
+    ("origin/base/sale", &[]),
     ("sfu", &["media"]),
     ("relay", &["media"]),
     ("cluster", &["media"]),

@@ -5,7 +5,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// A message's number. Each new host begins a higher run.
+/// A message's number. A *run* is the time of one host: each new host takes a higher `run`, and counts
+/// its messages from 1. So positions only rise, also when a host dies.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]

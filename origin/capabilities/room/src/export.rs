@@ -7,14 +7,17 @@ use axum::response::{IntoResponse as _, Response};
 use futures_util::{StreamExt as _, stream};
 use headwater_http::Problem;
 use headwater_media::StreamName;
+use headwater_sale::to_json;
 use http::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE};
 use memchr::memmem;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 
 use crate::chain;
 use crate::entry::VERSION;
 use crate::hub::{Hub, LogReader};
-use crate::message::Refused;
+use crate::message::{Reason, Refused};
+use crate::outline::Outline;
 
 /// So much of a log is read before the answer begins, so that damage in it gets a status and a reason.
 const READ_FIRST_BYTES: usize = 2 << 20;
@@ -28,30 +31,38 @@ pub(crate) enum Edition {
     Bidders,
 }
 
-struct Export {
+struct LogExport {
     hub: Arc<Hub>,
     room: StreamName,
     reader: LogReader,
     edition: Edition,
 }
 
-fn unavailable(why: impl ToString) -> Refused {
-    Refused::new(Refused::UNAVAILABLE, why.to_string())
-}
-
 fn unreadable(error: serde_json::Error) -> Refused {
-    unavailable(format!("an entry of the room's log is not JSON ({error})"))
+    Refused::unreadable(format!("an entry of the room's log is not JSON ({error})"))
 }
 
-impl Export {
+impl LogExport {
     async fn next(&mut self) -> Result<Option<Vec<u8>>, Refused> {
-        let Some(entries) = self.reader.next().await.map_err(unavailable)? else { return Ok(None) };
+        let Some(entries) = self.reader.next().await.map_err(Refused::unreadable)? else {
+            return Ok(None);
+        };
         Ok(Some(match &self.edition {
             Edition::Stored => entries,
-            Edition::Private(proof) => self.hub.with_private(&self.room, &entries, proof).await?,
+            Edition::Private(proof) => {
+                self.hub.queries.with_private(&self.room, &entries, proof).await?
+            }
             Edition::Bidders => for_bidders(&entries).map_err(unreadable)?,
         }))
     }
+}
+
+/// An entry's place in the chain.
+#[derive(Serialize)]
+struct Link<'a> {
+    seq: u64,
+    previous: &'a str,
+    hash: &'a str,
 }
 
 /// Leaves of each vote and ban of version 1 only its place in the chain.
@@ -62,9 +73,9 @@ pub(crate) fn for_bidders(entries: &[u8]) -> serde_json::Result<Vec<u8>> {
         let personal = (has(r#""kind":"vote""#) || has(r#""kind":"ban""#))
             .then(|| serde_json::from_slice::<Value>(line))
             .transpose()?;
-        match personal.filter(|entry| entry["v"].as_u64() <= Some(VERSION)) {
-            Some(entry) => {
-                let link = json!({ "seq": entry["seq"], "previous": entry["previous"], "hash": entry["hash"] });
+        match personal.as_ref().map(Outline::of).filter(|entry| entry.v <= VERSION) {
+            Some(Outline { seq, previous, hash, .. }) => {
+                let link = to_json(&Link { seq, previous, hash });
                 text.extend(format!("{link}\n").bytes());
             }
             None => text.extend_from_slice(line),
@@ -79,14 +90,14 @@ pub(crate) async fn send_log(
     room: StreamName,
     edition: Edition,
 ) -> Result<Response, Problem> {
-    let refuse = |refused: Refused| match refused.reason == Refused::UNAVAILABLE {
+    let refuse = |refused: Refused| match refused.is(Reason::Unavailable) {
         true => Problem::from(refused).retry_after(1),
         false => refused.into(),
     };
-    let reader = hub.export_log(&room).await.map_err(|why| refuse(unavailable(why)))?;
+    let reader = hub.export_log(&room).await.map_err(|why| refuse(Refused::unreadable(why)))?;
     let size = matches!(edition, Edition::Stored).then(|| [(CONTENT_LENGTH, reader.remaining())]);
-    let (mut export, mut first) =
-        (Export { hub: Arc::clone(hub), room, reader, edition }, Vec::new());
+    let mut export = LogExport { hub: Arc::clone(hub), room, reader, edition };
+    let mut first = Vec::new();
     while first.len() < READ_FIRST_BYTES
         && let Some(entries) = export.next().await.map_err(refuse)?
     {

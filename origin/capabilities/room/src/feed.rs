@@ -61,6 +61,20 @@ impl Message {
     }
 }
 
+/// What a feed must know of the message with a sale's terms.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct SaleTerms {
+    first_seq: u64,
+    current: Option<String>,
+}
+
+impl SaleTerms {
+    fn in_message(text: &str) -> Self {
+        serde_json::from_str(text).unwrap_or_default()
+    }
+}
+
 pub(crate) fn sale_lot_topic(lot: &str) -> String {
     format!("{SALE_LOT}{lot}")
 }
@@ -158,11 +172,7 @@ impl Feed {
 
     /// Once `terms` are a later sale's, no lot of an earlier one is current.
     fn forget_earlier_sale(&mut self, terms: &str) {
-        #[derive(Deserialize)]
-        struct Terms {
-            first_seq: u64,
-        }
-        let first = serde_json::from_str(terms).map_or(0, |terms: Terms| terms.first_seq);
+        let first = SaleTerms::in_message(terms).first_seq;
         if first <= self.sale_first_seq {
             return;
         }
@@ -195,8 +205,7 @@ impl Feed {
     pub(crate) fn current_of_sale(&self) -> impl Iterator<Item = &Message> {
         let terms = self.state_of(SALE_TOPIC);
         let current = terms.and_then(|terms| {
-            let terms: serde_json::Value = serde_json::from_str(&terms.text).ok()?;
-            self.state_of(&sale_lot_topic(terms["current"].as_str()?))
+            self.state_of(&sale_lot_topic(&SaleTerms::in_message(&terms.text).current?))
         });
         terms.into_iter().chain(current.filter(|lot| !lot.is_of_idle_lot()))
     }

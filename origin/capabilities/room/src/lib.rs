@@ -2,12 +2,10 @@
 //!
 //! Bids, votes and the operator's changes are *durable*: the cluster commits them, and [`rules`] turns
 //! them into the [`entry`]s of a room's log. One origin, the room's *host*, numbers those entries, chat
-//! and reactions; the [`hub`] of every node with listeners follows it.
+//! and reactions; the [`hub`] of every node with listeners follows it. The rules of a sale are in the
+//! crate `headwater-sale`.
 
 mod api;
-#[doc(hidden)]
-pub mod backup;
-mod catalogue;
 mod chain;
 mod config;
 pub mod cursor;
@@ -21,6 +19,7 @@ pub mod hub;
 mod limits;
 pub mod message;
 mod metric_help;
+mod outline;
 mod replica;
 mod routes;
 pub mod rules;
@@ -48,6 +47,8 @@ pub use service::{Replicated, RoomService, SalePages};
 /// Parses untrusted bytes as everything that a room reads, for fuzzing.
 #[doc(hidden)]
 pub fn fuzz_target(bytes: &[u8]) {
+    use headwater_sale::catalogue;
+
     let _ = verify::verify(bytes, None);
     let _ = verify::Audit::default().run(bytes);
     let _ = catalogue::read_json(bytes);

@@ -2,11 +2,13 @@
 //!
 //! They pass every node of the tree. A node gets a key from an origin only for a client of its own.
 
-use serde_json::{Value, json};
+use headwater_sale::to_json;
+use serde::Deserialize;
+use serde_json::Value;
 
 use crate::cursor::Position;
 use crate::feed::{Effect, Message};
-use crate::message::merge;
+use crate::message::Notice;
 use crate::secret::Secret;
 
 /// Precedes an envelope's last member. No other message has it, so listeners need not parse any.
@@ -17,10 +19,10 @@ fn number_of(Position { run, number }: Position) -> u128 {
     (u128::from(run) << 48) ^ u128::from(number)
 }
 
-/// The body of the message at `position` that carries `message` to the holders of `key`.
-pub(crate) fn envelope(key: Secret, position: Position, message: &Value) -> Value {
-    let encrypted = key.encrypt(number_of(position), message.to_string());
-    json!({ "kind": "sealed", "encrypted": encrypted, "to": key.tag() })
+/// The message at `position` that carries `notice` to the holders of `key`.
+pub(crate) fn envelope(key: Secret, position: Position, notice: &Notice) -> Notice<'static> {
+    let encrypted = key.encrypt(number_of(position), to_json(notice).to_string());
+    Notice::Sealed { encrypted, to: key.tag() }
 }
 
 /// The tag of the key that opens a message, if it is an envelope.
@@ -30,11 +32,14 @@ pub(crate) fn addressee(message: &Message) -> Option<&str> {
     end.strip_prefix(ADDRESS)?.strip_suffix("\"}")
 }
 
-/// What an envelope carries, with the envelope's `cursor` and `time`.
-pub(crate) fn open(key: Secret, message: &Message) -> Option<String> {
-    let envelope: Value = serde_json::from_str(&message.text).ok()?;
-    let mut carried =
-        key.decrypt(number_of(message.cursor.position), envelope["encrypted"].as_str()?)?;
-    merge(&mut carried, json!({ "cursor": envelope["cursor"], "time": envelope["time"] }));
-    Some(carried.to_string())
+/// What an envelope carries, and its `time`.
+pub(crate) fn open(key: Secret, message: &Message) -> Option<(Value, u64)> {
+    #[derive(Deserialize)]
+    struct Envelope {
+        encrypted: String,
+        time: u64,
+    }
+    let envelope: Envelope = serde_json::from_str(&message.text).ok()?;
+    let carried = key.decrypt(number_of(message.cursor.position), &envelope.encrypted)?;
+    Some((carried, envelope.time))
 }

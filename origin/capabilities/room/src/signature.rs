@@ -3,10 +3,63 @@
 use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, KeyPair as _, UnparsedPublicKey};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use serde::Serialize;
-use serde_json::{Value, json};
+use headwater_sale::to_json;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::entry::Hash;
+use crate::rules::Receipt;
+
+const ALGORITHM: &str = "EdDSA";
+
+/// A receipt with what proves it.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Signed {
+    pub(crate) receipt: Receipt,
+    /// `None` for a refusal, and from an older origin.
+    pub(crate) signature: Option<String>,
+    /// The JSON of its entry's `private`.
+    pub(crate) private: Option<String>,
+}
+
+impl Signed {
+    pub(crate) fn bare(receipt: Receipt) -> Self {
+        Self { receipt, signature: None, private: None }
+    }
+
+    pub(crate) fn private_members<T: DeserializeOwned>(&self) -> Option<T> {
+        serde_json::from_str(self.private.as_ref()?).ok()
+    }
+}
+
+/// The members of a JWK from which its thumbprint is made (RFC 7638).
+#[derive(Serialize)]
+struct PublicKey {
+    crv: &'static str,
+    kty: &'static str,
+    x: String,
+}
+
+#[derive(Serialize)]
+struct Header {
+    alg: &'static str,
+    kid: String,
+}
+
+#[derive(Serialize)]
+struct Jwk {
+    #[serde(flatten)]
+    key: PublicKey,
+    #[serde(flatten)]
+    header: Header,
+    r#use: &'static str,
+}
+
+#[derive(Serialize)]
+struct KeySet<'a> {
+    keys: [&'a Jwk; 1],
+}
 
 /// What a signature covers.
 #[derive(Serialize)]
@@ -18,8 +71,7 @@ struct Statement<'a> {
 
 pub(crate) struct Signer {
     key: Ed25519KeyPair,
-    /// The public key as a JWK.
-    jwk: Value,
+    jwk: Jwk,
     /// Encoded, with its dot.
     header: String,
 }
@@ -29,16 +81,15 @@ impl Signer {
     pub(crate) fn new(seed: &[u8]) -> Option<Self> {
         let key = Ed25519KeyPair::from_seed_unchecked(seed).ok()?;
         let x = URL_SAFE_NO_PAD.encode(key.public_key());
-        let mut jwk = json!({ "crv": "Ed25519", "kty": "OKP", "x": x });
-        // The thumbprint of RFC 7638.
-        let id = URL_SAFE_NO_PAD.encode(Hash::of(jwk.to_string().as_bytes()).0);
-        crate::message::merge(&mut jwk, json!({ "alg": "EdDSA", "kid": id, "use": "sig" }));
-        let header = URL_SAFE_NO_PAD.encode(json!({ "alg": "EdDSA", "kid": id }).to_string()) + ".";
-        Some(Self { key, jwk, header })
+        let public = PublicKey { crv: "Ed25519", kty: "OKP", x };
+        let thumbprint = Hash::of(to_json(&public).to_string().as_bytes());
+        let header = Header { alg: ALGORITHM, kid: URL_SAFE_NO_PAD.encode(thumbprint.0) };
+        let encoded = URL_SAFE_NO_PAD.encode(to_json(&header).to_string()) + ".";
+        Some(Self { key, jwk: Jwk { key: public, header, r#use: "sig" }, header: encoded })
     }
 
     pub(crate) fn key_set(&self) -> Value {
-        json!({ "keys": [self.jwk] })
+        to_json(&KeySet { keys: [&self.jwk] })
     }
 
     pub(crate) fn sign(&self, room: &str, seq: u64, hash: Hash) -> String {
@@ -67,6 +118,8 @@ pub(crate) fn statement_in(signature: &str, keys: &Value) -> Option<Value> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]

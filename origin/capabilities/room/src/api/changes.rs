@@ -13,10 +13,10 @@ use serde_json::{Map, Value};
 
 use super::bodies::{LotBody, PollBody, ProductBody, SlowModeBody};
 use super::{idempotency_key, visit};
-use crate::hub::Signed;
 use crate::message::{NAME_MAX, Refused, printable, text};
 use crate::rules::Action;
 use crate::service::RoomService;
+use crate::signature::Signed;
 
 pub(super) const FORCE: Parameter<bool> =
     Parameter::new("force", "Also if a webhook has not received all of its closings");
@@ -49,7 +49,9 @@ pub(super) struct ReceiptView {
 pub(super) type Done = Result<Json<ReceiptView>, Problem>;
 
 /// A refusal becomes a problem.
-pub(super) fn accepted(room: &StreamName, Signed { receipt, signature, private }: Signed) -> Done {
+pub(super) fn accepted(room: &StreamName, signed: Signed) -> Done {
+    let private = signed.private_members();
+    let Signed { receipt, signature, .. } = signed;
     let (seq, hash) = receipt.outcome.map_err(Refused::from)?;
     Ok(Json(ReceiptView {
         kind: "receipt",
@@ -60,13 +62,13 @@ pub(super) fn accepted(room: &StreamName, Signed { receipt, signature, private }
         room: room.to_string(),
         signature,
         amount: receipt.bid.map(|(_, amount)| amount),
-        private: private.and_then(|text| serde_json::from_str(&text).ok()),
+        private,
     }))
 }
 
 pub(super) async fn perform<B>(rooms: &RoomService, call: &Call<B>, action: Action) -> Done {
     let (room, key) = (call.stream()?, idempotency_key(call)?);
-    accepted(&room, rooms.hub.perform_once(&room, key.as_deref(), action).await?)
+    accepted(&room, rooms.hub.decisions.perform_once(&room, key.as_deref(), action).await?)
 }
 
 /// The path's `{what}`, of at most `max` characters.

@@ -1,4 +1,4 @@
-//! `/api/v1/rooms`: rooms' states and logs, their lots and polls, moderation, and the backup.
+//! `/api/v1/rooms`: rooms' states and logs, their lots and polls, and moderation.
 
 mod bodies;
 mod changes;
@@ -61,13 +61,6 @@ pub(crate) fn add(rooms: Arc<RoomService>, api: &mut Api) {
         .any_origin()
         .parameter(&PRIVATE)
         .sends("application/x-ndjson");
-    let summary = "A backup of the rooms, keys, revocations and settings, for `headwater cluster \
-                   restore`. It is not encrypted, and needs `admin`";
-    api.add((Method::GET, "/api/v1/cluster/backup"), "getBackup", summary, backup)
-        .checks_access_itself()
-        .audited(true)
-        .sends("application/x-tar")
-        .fails(&[409]);
 
     let summary = "Deletes a room that has no open lot, with its log, on every origin";
     api.add((Method::DELETE, ROOM), "deleteRoom", summary, delete_room)
@@ -140,8 +133,8 @@ fn idempotency_key<B>(call: &Call<B>) -> Result<Option<String>, Refused> {
     })
 }
 
-fn unavailable(why: impl ToString) -> Problem {
-    Problem::from(Refused::new(Refused::UNAVAILABLE, why.to_string())).retry_after(1)
+fn unavailable(why: impl std::fmt::Display) -> Problem {
+    Problem::from(Refused::unreadable(why)).retry_after(1)
 }
 
 fn visit<'a, B>(rooms: &'a RoomService, call: &'a Call<B>, room: &StreamName) -> Visit<'a> {

@@ -3,25 +3,19 @@
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
-use axum::body::Body;
-use axum::response::{IntoResponse as _, Response};
-use headwater_access::Action;
-use headwater_cluster::cluster::ProposeError;
-use headwater_context::problems::proposal_problem;
+use axum::response::Response;
 use headwater_http::Problem;
 use headwater_http::api::{Call, Json, Parameter};
 use headwater_media::StreamName;
-use http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE};
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 
 use super::sale::clerk;
 use super::{Sight, sight, unavailable, visit};
-use crate::backup::{self, About};
 use crate::export::{Edition, send_log};
 use crate::hub::Summary;
-use crate::message::Refused;
+use crate::message::{Reason, Refused};
 use crate::rules::RoomView;
 use crate::service::RoomService;
 
@@ -53,10 +47,11 @@ pub(super) async fn list(service: Arc<RoomService>, call: Call) -> Result<Json<R
     let is_visible = |summary: &Summary| {
         sight == Sight::All || StreamName::parse(&summary.room).is_ok_and(is_open)
     };
-    let (mut rooms, mut after) = (Vec::new(), call.query(&AFTER)?.unwrap_or_default());
+    let mut rooms = Vec::new();
+    let mut after = call.query(&AFTER)?.unwrap_or_default();
     // One more than the page shows whether another follows.
     while rooms.len() <= limit {
-        let page = service.hub.list(&after, LIST_MAX).await.map_err(unavailable)?;
+        let page = service.hub.directory.list(&after, LIST_MAX).await.map_err(unavailable)?;
         let Some(last) = page.last() else { break };
         after.clone_from(&last.room);
         rooms.extend(page.into_iter().filter(is_visible));
@@ -93,22 +88,5 @@ pub(super) async fn log(rooms: Arc<RoomService>, call: Call) -> Result<Response,
     sight?;
     let detail = "a room's log names its bidders, voters and bans: read it on the node's machine, \
                   or with the right `api`";
-    Err(Refused::new("not-allowed", detail).into())
-}
-
-pub(super) async fn backup(service: Arc<RoomService>, call: Call) -> Result<Response, Problem> {
-    call.allow(Action::Admin).await?;
-    let context = &service.context;
-    let heritage = context.cluster.heritage().await.map_err(|error| proposal_problem(&error))?;
-    let hub = Arc::clone(&service.hub);
-    let rooms = hub.export().await.map_err(|_| proposal_problem(&ProposeError::NoQuorum))?;
-    let about = About::new(context.cluster.status().cluster, context.clock.now());
-    let archive = backup::archive(&about, &heritage, rooms, hub);
-    tracing::info!(peer = %call.peer, "sending a backup by API request");
-    let headers = [
-        (CONTENT_TYPE, "application/x-tar"),
-        (CONTENT_DISPOSITION, "attachment; filename=\"headwater-backup.tar\""),
-        (CACHE_CONTROL, "no-store"),
-    ];
-    Ok((headers, Body::from_stream(archive)).into_response())
+    Err(Refused::because(Reason::NotAllowed, detail).into())
 }

@@ -10,7 +10,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::changes::moderated;
-use crate::host::Replay;
+use crate::message::InstantReplay;
 use crate::service::RoomService;
 
 const LENGTH_MAX_MS: u64 = 300_000;
@@ -31,7 +31,7 @@ pub(super) struct ReplayBody {
 pub(super) async fn start(
     rooms: Arc<RoomService>,
     call: Call<ReplayBody>,
-) -> Result<Accepted<Replay>, Problem> {
+) -> Result<Accepted<InstantReplay>, Problem> {
     let room = moderated(&rooms, &call).await?;
     let ReplayBody { from, to, angle, rate } = call.body().await?;
     let (from, to, rate) =
@@ -51,7 +51,7 @@ pub(super) async fn start(
             "`angle` must be one of the stream's [[angles]], and those are {angles:?}"
         )));
     }
-    let replay = Replay { from, to, angle, rate };
-    rooms.hub.replay(&room, replay.clone()).await?;
+    let replay = InstantReplay { from, to, angle, rate };
+    rooms.hub.feeds.posts.replay(&room, replay.clone()).await?;
     Ok(Accepted(replay))
 }

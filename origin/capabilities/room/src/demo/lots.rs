@@ -1,6 +1,6 @@
 //! The demo's catalogue.
 
-use crate::catalogue::Listing;
+use headwater_sale::catalogue::Listing;
 
 /// Title, description, image, and the low estimate in euros.
 const LOTS: [(&str, &str, &str, u64); 6] = [

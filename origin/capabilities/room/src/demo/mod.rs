@@ -7,15 +7,17 @@ use std::time::Duration;
 
 use headwater_access::RoomRights;
 use headwater_media::StreamName;
-use serde_json::{Value, json};
-
-use crate::hub::{Clerk, Client, Hub, Query, Signed, Visitor};
-use crate::message::Refused;
-use crate::rules::sale::{
+use headwater_sale::{
     Bid, Command, FLOOR, Identity, Increments, LotCommand, PremiumBand, SaleLotView, SaleView,
-    Source, Terms,
+    Source, Terms, to_json,
 };
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::hub::{Clerk, Client, Hub, Query, Visitor};
+use crate::message::{Reason, Refused};
 use crate::rules::{Action, Refusal, SaleRefusal};
+use crate::signature::Signed;
 
 /// Paddle and name.
 const BIDDERS: [(&str, &str); 4] = [
@@ -38,6 +40,16 @@ const PATIENCE: u32 = 7;
 /// The same while another clerk runs the sale.
 const REST: u32 = 100;
 const CLERK: &str = "Demo clerk";
+
+/// What a demo bidder sends, as any client would.
+#[derive(Serialize)]
+#[serde(tag = "kind", rename_all = "lowercase")]
+enum Sent<'a> {
+    Bid { id: u64, lot: &'a str, amount: u64 },
+    Chat { id: u64, text: &'a str },
+    Vote { id: u64, poll: &'a str, choice: usize },
+    Reaction { name: &'a str },
+}
 
 struct Demo {
     clerk: Clerk,
@@ -71,7 +83,7 @@ fn unless_overtaken(signed: Signed) -> Result<(), Refused> {
 impl Demo {
     async fn step(&mut self) -> Result<(), Refused> {
         let sale: SaleView = match self.clerk.query(&Query::Terms).await {
-            Err(refused) if refused.reason == "not-found" => return self.begin().await,
+            Err(refused) if refused.is(Reason::NotFound) => return self.begin().await,
             sale => sale?,
         };
         let Some(name) = sale.current else { return self.open_next().await };
@@ -149,28 +161,25 @@ impl Demo {
         let mut dice = [0_u8; 3];
         aws_lc_rs::rand::fill(&mut dice).map_err(|_| Refused::invalid("no random numbers"))?;
         let [who, what, which] = dice.map(usize::from);
-        let ((paddle, name), id) = (BIDDERS[who % BIDDERS.len()], self.clerk.hub.now());
+        let (paddle, name) = BIDDERS[who % BIDDERS.len()];
+        let id = self.clerk.hub.now();
         // The bidders give up at the high estimate, so that a visitor can win.
         let is_wanted = lot.outcome.is_none() && Some(lot.minimum) <= lot.estimate_high;
         let message = match what % 10 {
             0 if is_wanted && !has_colleague => {
                 return self.take_bid(&lot.lot, (FLOOR, Source::Floor), Some(lot.minimum)).await;
             }
-            0..=3 if is_wanted => {
-                json!({ "kind": "bid", "id": id, "lot": lot.lot, "amount": lot.minimum })
-            }
-            4 => json!({ "kind": "chat", "id": id, "text": REMARKS[which % REMARKS.len()] }),
-            5 => json!({ "kind": "vote", "id": id, "poll": lot.lot, "choice": which % 3 }),
-            _ => json!({ "kind": "reaction", "name": REACTIONS[which % REACTIONS.len()] }),
+            0..=3 if is_wanted => Sent::Bid { id, lot: &lot.lot, amount: lot.minimum },
+            4 => Sent::Chat { id, text: REMARKS[which % REMARKS.len()] },
+            5 => Sent::Vote { id, poll: &lot.lot, choice: which % 3 },
+            _ => Sent::Reaction { name: REACTIONS[which % REACTIONS.len()] },
         };
         let (room, subject) = (self.clerk.room.clone(), Some(paddle.to_owned()));
         let client = Client { room, subject, rights: RoomRights::PARTICIPANT, address: None };
         let identity = Identity { name: Some(name.to_owned()), ..Identity::default() };
         // Being outbid, or voting twice, is part of the show.
-        self.clerk
-            .hub
-            .handle_as(&Visitor { identity, ..client.into() }, &message.to_string(), None)
-            .await;
+        let visitor = Visitor { identity, ..client.into() };
+        self.clerk.hub.intake.handle(&visitor, &to_json(&message).to_string(), None).await;
         Ok(())
     }
 }

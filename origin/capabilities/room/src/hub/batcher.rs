@@ -4,18 +4,17 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 
-use super::within;
-use crate::message::Refused;
+use super::failure::{Failure, within};
 
 /// Keeps a batch well below the cluster's message limit.
-pub(super) const BATCH_MAX: usize = 256;
+const BATCH_MAX: usize = 256;
 const QUEUE_MAX: usize = 16_384;
 /// The least time from one batch to the next, which bounds the growth of the Raft log.
 const BATCH_INTERVAL: Duration = Duration::from_millis(4);
 /// Covers an election. An item that is still queued by then is dropped.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
-type Queued<T, R> = (T, oneshot::Sender<Result<R, String>>);
+type Queued<T, R> = (T, oneshot::Sender<Result<R, Failure>>);
 
 pub(super) struct Batcher<T, R>(mpsc::Sender<Queued<T, R>>);
 
@@ -23,7 +22,7 @@ impl<T: Send + 'static, R: Send + 'static> Batcher<T, R> {
     /// `send` returns one result for each item. The task ends when the batcher is dropped.
     pub(super) fn start<F>(send: impl Fn(Vec<T>) -> F + Send + 'static) -> Self
     where
-        F: Future<Output = Result<Vec<R>, String>> + Send,
+        F: Future<Output = Result<Vec<R>, Failure>> + Send,
     {
         let (sender, mut queue) = mpsc::channel::<Queued<T, R>>(QUEUE_MAX);
         tokio::spawn(async move {
@@ -53,16 +52,15 @@ impl<T: Send + 'static, R: Send + 'static> Batcher<T, R> {
     }
 
     /// Queues `item` at once, so that a client's messages keep their order.
-    pub(super) fn push(&self, item: T) -> impl Future<Output = Result<R, Refused>> + use<T, R> {
+    pub(super) fn push(&self, item: T) -> impl Future<Output = Result<R, Failure>> + use<T, R> {
         let (answer, answered) = oneshot::channel();
         let is_queued = self.0.try_send((item, answer)).is_ok();
         async move {
             if !is_queued {
-                return Err(Refused::unavailable("too many messages are waiting on this node"));
+                return Err(Failure::QueueFull);
             }
-            let answered =
-                async { answered.await.unwrap_or_else(|_| Err("the node is stopping".into())) };
-            within(ANSWER_TIMEOUT, answered).await.map_err(Refused::unavailable)
+            let answered = async { answered.await.unwrap_or(Err(Failure::Stopping)) };
+            within(ANSWER_TIMEOUT, answered).await
         }
     }
 }

@@ -2,22 +2,19 @@
 
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use headwater_media::StreamName;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::children::{Interest, Watch};
-use super::storage::Trouble;
-use super::{Hub, Node, Query, within};
-use crate::host::{Post, Posted};
-use crate::replica::CHUNK_BYTES;
+use super::failure::within;
+use super::feeds::{Interest, Watch};
+use super::logs::Trouble;
+use super::{Failure, Node, Query};
+use crate::host::Post;
 use crate::rules::Operation;
 
 /// Above the time that an origin takes to give up on a commit.
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
-/// The answer of a node that is too old for a call. Every version uses these words.
-pub(super) const NOT_UNDERSTOOD: &str = "this node does not understand the call";
 
 /// A question to another node.
 #[derive(Debug, Serialize, Deserialize)]
@@ -63,11 +60,13 @@ pub(super) async fn ask<T: DeserializeOwned>(
     node: &dyn Node,
     to: Option<u64>,
     call: &Call,
-) -> Result<T, String> {
-    let call = postcard::to_stdvec(call).map_err(|error| error.to_string())?;
-    let answer = within(CALL_TIMEOUT, node.call(to, call)).await?;
-    postcard::from_bytes::<Result<T, String>>(&answer)
-        .map_err(|_| "the other node is too old for rooms".to_owned())?
+) -> Result<T, Failure> {
+    let call = postcard::to_stdvec(call)?;
+    let calling = async { node.call(to, call).await.map_err(Failure::Node) };
+    let answer = within(CALL_TIMEOUT, calling).await?;
+    let answer: Result<T, String> =
+        postcard::from_bytes(&answer).map_err(|_| Failure::UnreadableAnswer)?;
+    answer.map_err(Failure::of_peer)
 }
 
 /// Like [`ask`], but a node that is too old for `call` gets `older`, which has the same answer.
@@ -76,83 +75,17 @@ pub(super) async fn ask_or<T: DeserializeOwned>(
     to: Option<u64>,
     call: &Call,
     older: Call,
-) -> Result<T, String> {
+) -> Result<T, Failure> {
     match ask(node, to, call).await {
-        Err(error) if error == NOT_UNDERSTOOD => {}
+        Err(Failure::NotUnderstood) => {}
         answer => return answer,
     }
     ask(node, to, &older).await
 }
 
-fn encode<T: Serialize>(answer: Result<T, String>) -> Vec<u8> {
+/// The answer to a call, as [`ask`] reads it.
+pub(super) fn encode<T: Serialize>(answer: Result<T, Failure>) -> Vec<u8> {
+    let answer = answer.map_err(|failure| failure.to_string());
     // Encoding into memory does not fail.
     postcard::to_stdvec(&answer).unwrap_or_default()
-}
-
-impl Hub {
-    /// Answers another node's call.
-    pub async fn answer(&self, call: &[u8]) -> Vec<u8> {
-        let Ok(call) = postcard::from_bytes(call) else {
-            return encode::<()>(Err(NOT_UNDERSTOOD.into()));
-        };
-        match call {
-            Call::Commit(batch) => {
-                encode(async { self.committer()?.decide_all(batch).await }.await)
-            }
-            Call::Decide(batch) => {
-                encode(async { self.committer()?.decide_and_sign(batch).await }.await)
-            }
-            Call::Post(posts) => encode(Ok(self.pass_on(posts).await)),
-            Call::PostHere(posts) => encode(Ok(self.post_all_here(posts).await)),
-            Call::Introduction(room) => encode(Ok(self.introduction(&room))),
-            Call::TakeOver(rooms) => encode(Ok(self.yield_rooms(&rooms))),
-            Call::Follow(interests) => encode(Ok(self.news_for(&interests).await)),
-            Call::Watch(watch) => encode(Ok(self.serve_child(watch).await)),
-            Call::Describe(room) => encode(self.describe_here(&room).await),
-            Call::ReadLog { room, offset } => encode(self.read_whole_copy(room, offset).await),
-            Call::ReadCopy { room, offset } => encode(self.read_copy(room, offset).await),
-            Call::Trouble(from, trouble) => {
-                encode(self.committer().map(|committer| committer.hear_of(from, trouble)))
-            }
-            Call::Lacking => encode(self.lacking_here().await),
-            Call::List { after, limit } => encode(self.list_here(&after, limit).await),
-            Call::Delete { room, force } => encode(Ok(self.delete_here(&room, force).await)),
-            Call::Sale { room, query, proof } => {
-                encode(Ok(self.query_for_relay(&room, query, &proof).await))
-            }
-            Call::Keys => encode(self.committer().and_then(|committer| committer.key_set())),
-        }
-    }
-
-    async fn pass_on(&self, posts: Vec<(StreamName, Post)>) -> Vec<Posted> {
-        let mut outcomes = Vec::new();
-        for (room, post) in posts {
-            outcomes.push(self.post(&room, post).await);
-        }
-        outcomes
-    }
-
-    async fn post_all_here(&self, posts: Vec<(StreamName, Post)>) -> Vec<Posted> {
-        // Rooms are taken over side by side, and the posts then decided in their order.
-        let rooms = join_all(posts.iter().map(|(room, _)| self.hosted(room))).await;
-        rooms.into_iter().zip(posts).map(|(room, (_, post))| self.post_in(&*room?, post)).collect()
-    }
-
-    async fn read_copy(&self, room: String, offset: u64) -> Result<Vec<u8>, String> {
-        let read = move |replica: &crate::Replica| replica.read(&room, offset, CHUNK_BYTES);
-        self.committer()?.replica.with_files(read).await.map_err(|error| error.to_string())
-    }
-
-    pub(super) async fn read_whole_copy(
-        &self,
-        room: String,
-        offset: u64,
-    ) -> Result<Vec<u8>, String> {
-        let missing = format!("no origin has the log of {room} from byte {offset}");
-        if self.committer()?.replica.state().logs.defects.contains_key(&room) {
-            return Err(missing);
-        }
-        let bytes = self.read_copy(room, offset).await?;
-        if bytes.is_empty() { Err(missing) } else { Ok(bytes) }
-    }
 }

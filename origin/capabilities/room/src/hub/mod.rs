@@ -1,355 +1,138 @@
 //! A node's rooms at work: takes clients' messages, passes them on, and feeds listeners.
+//!
+//! The [`Hub`] only joins its parts, each of which owns its state.
 
 mod batcher;
 mod calls;
-mod children;
-mod clerk;
 mod clients;
-mod commit;
-mod confidant;
-mod durable;
-mod earlier;
-mod following;
-mod handover;
-mod holdings;
-mod hosting;
-mod listener;
-mod queries;
-mod reader;
-mod repair;
-mod reports;
-mod shared_reads;
-mod storage;
+mod decisions;
+mod directory;
+mod dispatch;
+mod failure;
+mod feeds;
+mod listeners;
+mod logs;
+mod node;
+mod sales;
 #[cfg(test)]
 mod tests;
-mod timekeeper;
-mod upkeep;
-mod visitor;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
-use async_trait::async_trait;
 use headwater_media::StreamName;
-use parking_lot::Mutex;
-use tokio::sync::{Notify, Semaphore, watch};
+use serde_json::Value;
 
-use self::batcher::Batcher;
 pub(crate) use self::calls::Call;
-use self::children::{Child, Mailbox};
-pub(crate) use self::clerk::{Clerk, random_id};
 pub use self::clients::Client;
-use self::clients::ClientLimits;
-pub(crate) use self::commit::Signed;
-use self::commit::{Committer, Decided};
+use self::clients::Intake;
+pub(crate) use self::clients::{GUEST_PREFIX, Visitor};
+pub(crate) use self::decisions::random_id;
+use self::decisions::{Committer, Decisions, timekeeper};
 #[doc(hidden)]
-pub use self::durable::Summary;
-use self::following::Subscription;
-use self::holdings::Checks;
+pub use self::directory::Summary;
+use self::directory::{Description, Directory};
 #[doc(hidden)]
-pub use self::holdings::STILL_CHECKING;
-pub use self::listener::Listener;
-use self::listener::ListenerCounts;
-use self::queries::PublicAnswer;
-pub(crate) use self::queries::{PAGE_LOTS_MAX, Query};
+pub use self::failure::{Failure, STILL_CHECKING};
+use self::feeds::Feeds;
+pub use self::listeners::Listener;
+use self::listeners::Shares;
+use self::logs::{Copies, Holdings, repair, reports, writer};
 #[doc(hidden)]
-pub use self::reader::{LogReader, Missing};
-use self::shared_reads::SharedReads;
+pub use self::logs::{LogFault, LogReader, Missing};
+pub use self::node::{Limits, Node, Settings};
 #[doc(hidden)]
-pub use self::visitor::Vouched;
-pub(crate) use self::visitor::{GUEST_PREFIX, Visitor};
-use crate::Replica;
-use crate::cursor::Position;
-use crate::feed::Feed;
-use crate::host::{Host, Post, Posted};
+pub use self::node::{Placement, Vouched};
+use self::sales::Queries;
+pub(crate) use self::sales::{Clerk, PAGE_LOTS_MAX, Query};
+use crate::cursor::Cursor;
+use crate::entry::Head;
+use crate::host::Post;
 use crate::message::Refused;
-use crate::rules::Operation;
-
-/// Requests to the filter in flight.
-const FILTER_REQUESTS_MAX: usize = 128;
-
-/// `[rooms]`.
-#[derive(Clone, Debug, Default)]
-pub struct Settings {
-    /// Listeners on this node.
-    pub listeners_max: usize,
-    /// Messages per second and subject, each for bids and votes, for text, and for reactions. 0: no limit.
-    pub subject_rate: u32,
-    /// Messages per second and client network. 0: no limit.
-    pub address_rate: u32,
-    /// The URL that is asked about each text.
-    pub filter: Option<String>,
-}
-
-/// The limits of `[rooms]` that all clients share.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct Limits {
-    /// Listeners with one subject. A quarter of [`Settings::listeners_max`] is never exceeded.
-    pub subject_listeners: usize,
-    /// The percentage of [`Settings::listeners_max`] that one client network may hold.
-    pub address_share: usize,
-    /// Entries that may wait for an origin's disk before it refuses bids.
-    pub unwritten: u64,
-    /// Rooms with a feed on this node. At the limit, those without listeners are dropped.
-    pub open_rooms: usize,
-    /// Bytes of recent messages in all rooms. At the limit, the largest histories are shortened.
-    pub history_bytes: usize,
-}
-
-impl Default for Limits {
-    fn default() -> Self {
-        Self {
-            subject_listeners: 1_000,
-            address_share: 25,
-            unwritten: 50_000,
-            open_rooms: 100_000,
-            history_bytes: 256 << 20,
-        }
-    }
-}
-
-/// Two numbers that change whenever [`Node::host_of`] or [`Node::parents`] may.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[doc(hidden)]
-pub struct Placement {
-    /// Changes with the nodes, and the trees between them.
-    pub nodes: u64,
-    /// Changes with the streams' owners.
-    pub streams: u64,
-}
-
-/// What the hub needs of the node around it. Errors are messages without secrets.
-#[async_trait]
-pub trait Node: Send + Sync + 'static {
-    /// This node's id.
-    fn id(&self) -> u64;
-
-    /// Milliseconds since 1970.
-    fn now(&self) -> u64;
-
-    /// The settings in force.
-    fn settings(&self) -> Settings;
-
-    /// Whether this node leads the cluster.
-    fn is_leader(&self) -> bool;
-
-    /// The origins that are not down.
-    fn origins(&self) -> Vec<u64>;
-
-    /// The origin that hosts a room.
-    fn host_of(&self, room: &StreamName) -> Option<u64>;
-
-    /// This node's parents in the tree below `host`, best first.
-    fn parents(&self, room: &StreamName, host: u64) -> Vec<u64>;
-
-    /// The capture time of the stream's newest frame on this node.
-    fn live_edge(&self, room: &StreamName) -> Option<u64>;
-
-    /// On an origin: commits a batch, and returns what [`Replica::apply`] answered.
-    async fn commit(&self, batch: Vec<u8>) -> Result<Vec<u8>, String>;
-
-    /// On an origin: waits until its replica has all that was committed.
-    async fn catch_up(&self) -> Result<(), String>;
-
-    /// Passes `call` to [`Hub::answer`] on `node`; without one, on the origin that feeds this relay.
-    async fn call(&self, node: Option<u64>, call: Vec<u8>) -> Result<Vec<u8>, String>;
-
-    /// Posts JSON, and returns the status and the body.
-    async fn post(&self, url: &str, json: Vec<u8>) -> Result<(u16, Vec<u8>), String>;
-
-    /// Reports the entry that closed a lot, once, where [`Self::offer_closing`] is not in use.
-    fn lot_closed(&self, room: &StreamName, entry: &str);
-
-    /// The limits in force.
-    fn limits(&self) -> Limits {
-        Limits::default()
-    }
-
-    /// All origins, also those that are down.
-    fn members(&self) -> BTreeSet<u64> {
-        self.origins().into_iter().collect()
-    }
-
-    /// The cluster's leader, if this node knows it.
-    fn leader(&self) -> Option<u64> {
-        self.is_leader().then(|| self.id())
-    }
-
-    /// What keeps this node from taking part in the cluster, for the other origins to show.
-    fn fault(&self) -> Option<String> {
-        None
-    }
-
-    /// `None` has every room's source checked ten times a second.
-    #[doc(hidden)]
-    fn placement(&self) -> Option<Placement> {
-        None
-    }
-
-    /// On an origin: whether all origins run at least this version, and no older one can join. Until
-    /// then rooms cannot be deleted, only elections extend lots, and closings are reported once.
-    async fn all_origins_are_current(&self) -> bool {
-        false
-    }
-
-    /// On an origin: 32 secret bytes that all origins have, from which the key for receipts comes.
-    #[doc(hidden)]
-    fn receipt_seed(&self) -> Option<Vec<u8>> {
-        None
-    }
-
-    /// On an origin: checks the credentials that a relay's client has shown for a room.
-    #[doc(hidden)]
-    async fn vouch(&self, _room: &StreamName, _proof: &[u8]) -> Result<Vouched, String> {
-        Ok(Vouched::default())
-    }
-
-    /// The ids of this origin's receivers of closings, which are the same on all origins.
-    fn closing_receivers(&self) -> Option<BTreeSet<String>> {
-        None
-    }
-
-    /// Sends the entry that closed a lot to one receiver, and returns whether that has answered.
-    async fn offer_closing(&self, _receiver: &str, _room: &StreamName, _entry: &str) -> bool {
-        false
-    }
-}
-
-/// Where a room's messages come from.
-enum Source {
-    Unknown,
-    Host(Box<Host>),
-    Parent(u64),
-}
-
-/// A room with a feed on this node.
-struct OpenRoom {
-    name: StreamName,
-    state: Mutex<RoomState>,
-    /// Held while this node fetches what the earlier host had.
-    takeover: tokio::sync::Mutex<()>,
-    /// Signals new messages.
-    changes: watch::Sender<()>,
-}
-
-struct RoomState {
-    feed: Feed,
-    source: Source,
-    /// The host for which the source was chosen.
-    host: Option<u64>,
-    /// The feed has caught up with its source once.
-    is_ready: bool,
-    /// The highest run that this node or one below it has seen. A host must stay above it.
-    highest_run: u64,
-    /// The parent that last failed to answer.
-    failed_parent: Option<u64>,
-    used_at: u64,
-    /// Another origin is taking the room over, so until then this one accepts no posts.
-    yields_until: u64,
-    /// Counted here, and not passed to the host yet.
-    reactions: BTreeMap<String, u64>,
-    /// The nodes that follow the room here, by session.
-    children: HashMap<u64, Arc<Mailbox>>,
-}
-
-impl OpenRoom {
-    /// Whether anybody waits for its messages.
-    fn is_followed(&self) -> bool {
-        self.changes.receiver_count() > 0 || !self.state.lock().children.is_empty()
-    }
-}
-
-/// Carries posts to one host.
-type Posts = Batcher<(StreamName, Post), Posted>;
+use crate::rules::{Action, Operation, Receipt};
+use crate::{Export, Replica};
 
 /// A node's rooms. One that is quiet takes no work.
 pub struct Hub {
     node: Arc<dyn Node>,
+    /// Takes clients' messages.
+    pub(crate) intake: Intake,
+    /// Has bids, votes and changes committed.
+    pub(crate) decisions: Arc<Decisions>,
+    /// Keeps each open room's recent messages, and passes them between nodes.
+    pub(crate) feeds: Arc<Feeds>,
+    /// Counts listeners against their limits.
+    shares: Arc<Shares>,
+    /// Reads sales.
+    pub(crate) queries: Queries,
+    /// Describes, lists and deletes rooms.
+    pub(crate) directory: Directory,
+    /// Reads logs.
+    copies: Copies,
     /// `None` on a relay.
-    committer: Option<Arc<Committer>>,
-    rooms: Mutex<HashMap<StreamName, Arc<OpenRoom>>>,
-    history_bytes: AtomicUsize,
-    /// Signals new messages in any room.
-    changes: watch::Sender<()>,
-    /// Rooms whose source is to be chosen, or whose host has work left.
-    unsettled: Mutex<HashSet<StreamName>>,
-    /// Signals that one should be settled at once.
-    upkeep: Notify,
-    /// Rooms with reactions or upvotes that are not passed on yet.
-    counting: Mutex<HashSet<StreamName>>,
-    operations: Batcher<Operation, Decided>,
-    /// Held for an operation that may be large, so that no batch has two.
-    large_operations: tokio::sync::Mutex<()>,
-    /// By room and query.
-    public_reads: SharedReads<(StreamName, Vec<u8>), PublicAnswer>,
-    /// By host.
-    posts: Mutex<HashMap<u64, Posts>>,
-    /// Asks for the newest message of rooms that this node takes over, by origin.
-    handovers: Mutex<HashMap<u64, Batcher<StreamName, Position>>>,
-    handover_fetches: Semaphore,
-    /// By parent.
-    subscriptions: Mutex<HashMap<u64, Subscription>>,
-    /// By session.
-    children: Mutex<HashMap<u64, Child>>,
-    checks: Checks,
-    limits: Mutex<ClientLimits>,
-    listeners: Mutex<ListenerCounts>,
-    filter_requests: Semaphore,
+    origin: Option<Origin>,
+}
+
+/// The parts that only an origin has.
+struct Origin {
+    committer: Arc<Committer>,
+    holdings: Holdings,
+}
+
+impl Origin {
+    async fn run(&self, feeds: &Feeds) {
+        let committer = &*self.committer;
+        let Committer { node, replica, health, .. } = committer;
+        let with_quorum = async {
+            committer.catch_up_once().await;
+            replica.first_use().await;
+            tokio::join!(
+                timekeeper::run(committer),
+                repair::run(node, replica),
+                reports::run(committer),
+                self.holdings.run(),
+                feeds.hosting.forward_entries(replica),
+            );
+        };
+        tokio::join!(with_quorum, writer::run(replica), health.run());
+    }
 }
 
 impl Hub {
     /// A hub for an origin, with its `replica`, or for a relay. Needs a tokio runtime, and [`Self::run`] to be polled.
     pub fn new(node: Arc<dyn Node>, replica: Option<Arc<Replica>>) -> Arc<Self> {
-        let committer = replica.map(|replica| Arc::new(Committer::new(Arc::clone(&node), replica)));
-        let (through, local) = (Arc::clone(&node), committer.clone());
+        let replica = replica.as_ref();
+        let origin = replica.map(|replica| Origin {
+            committer: Arc::new(Committer::new(&node, replica)),
+            holdings: Holdings::new(&node, replica),
+        });
+        let committer = origin.as_ref().map(|origin| &origin.committer);
+        let decisions = Arc::new(Decisions::new(&node, committer));
+        let feeds = Arc::new(Feeds::new(&node, committer));
         Arc::new(Self {
-            operations: Batcher::start(move |batch| {
-                commit::decide(Arc::clone(&through), local.clone(), batch)
-            }),
+            intake: Intake::new(&node, &decisions, &feeds),
+            decisions,
+            feeds,
+            shares: Arc::new(Shares::new(&node)),
+            queries: Queries::new(&node, replica),
+            directory: Directory::new(&node, committer),
+            copies: Copies::new(&node, replica),
+            origin,
             node,
-            committer,
-            rooms: Mutex::default(),
-            history_bytes: AtomicUsize::new(0),
-            changes: watch::Sender::default(),
-            unsettled: Mutex::default(),
-            upkeep: Notify::new(),
-            counting: Mutex::default(),
-            large_operations: tokio::sync::Mutex::default(),
-            public_reads: SharedReads::default(),
-            posts: Mutex::default(),
-            handovers: Mutex::default(),
-            handover_fetches: Semaphore::new(handover::FETCHES_MAX),
-            subscriptions: Mutex::default(),
-            children: Mutex::default(),
-            checks: Checks::default(),
-            limits: Mutex::default(),
-            listeners: Mutex::default(),
-            filter_requests: Semaphore::new(FILTER_REQUESTS_MAX),
         })
+    }
+
+    fn origin(&self) -> Result<&Origin, Failure> {
+        self.origin.as_ref().ok_or(Failure::IsRelay)
     }
 
     /// Runs the rooms until the future is dropped.
     pub async fn run(self: Arc<Self>) {
-        let origin = async {
-            let Some(committer) = &self.committer else { return };
-            let replica = &committer.replica;
-            let with_quorum = async {
-                committer.catch_up_once().await;
-                replica.first_use().await;
-                tokio::join!(
-                    timekeeper::run(committer),
-                    repair::run(committer),
-                    reports::run(committer),
-                    self.checks.run(replica),
-                    self.forward_entries(replica),
-                );
-            };
-            tokio::join!(with_quorum, storage::write(replica), storage::report_trouble(committer));
+        let as_origin = async {
+            if let Some(origin) = &self.origin {
+                origin.run(&self.feeds).await;
+            }
         };
-        tokio::join!(Box::pin(origin), self.keep_rooms());
+        tokio::join!(Box::pin(as_origin), self.feeds.run());
     }
 
     /// Milliseconds since 1970.
@@ -358,100 +141,156 @@ impl Hub {
         self.node.now()
     }
 
-    fn committer(&self) -> Result<&Arc<Committer>, String> {
-        self.committer.as_ref().ok_or_else(|| "this node is a relay".to_owned())
+    /// Handles a message and returns its answer. `cursor` is what the client has received, if it listens.
+    pub async fn handle(&self, client: &Client, message: &str, cursor: Option<Cursor>) -> Value {
+        self.intake.handle(&client.clone().into(), message, cursor).await.to_json()
     }
 
-    fn has_caught_up(&self) -> bool {
-        self.committer.as_ref().is_some_and(|committer| committer.has_caught_up())
+    /// Answers another node's call.
+    pub async fn answer(&self, call: &[u8]) -> Vec<u8> {
+        let answer = dispatch::answer(self, call).await;
+        answer.unwrap_or_else(|failure| calls::encode::<()>(Err(failure)))
     }
 
-    /// A room's host. An origin that has just started may wrongly take itself for it.
-    fn host_of(&self, room: &StreamName) -> Option<u64> {
-        self.node.host_of(room).filter(|host| *host != self.node.id() || self.has_caught_up())
+    /// Listens from `after`, or else from the current state and some history.
+    ///
+    /// # Errors
+    /// This node has too many listeners or rooms.
+    pub fn listen(
+        self: &Arc<Self>,
+        room: &StreamName,
+        after: Option<Cursor>,
+    ) -> Result<Listener, Refused> {
+        Ok(Listener::anonymous(self, room, after)?)
     }
 
-    fn find(&self, name: &StreamName) -> Option<Arc<OpenRoom>> {
-        self.rooms.lock().get(name).cloned()
+    /// Like [`Self::listen`], within the shares of the client's subject and address. The node's own
+    /// machine may take all.
+    ///
+    /// # Errors
+    /// This node or this client has too many listeners, or the node too many rooms.
+    pub fn listen_as(
+        self: &Arc<Self>,
+        client: &Client,
+        after: Option<Cursor>,
+    ) -> Result<Listener, Refused> {
+        Ok(Listener::for_visitor(self, &client.clone().into(), after)?)
     }
 
-    /// Finds or opens a room, and marks it as used.
-    fn open(&self, name: &StreamName) -> Result<Arc<OpenRoom>, Refused> {
-        let now = self.now();
-        let mut rooms = self.rooms.lock();
-        if let Some(room) = rooms.get(name) {
-            room.state.lock().used_at = now;
-            return Ok(Arc::clone(room));
-        }
-        let rooms_max = self.node.limits().open_rooms;
-        if rooms.len() >= rooms_max && !self.drop_least_used(&mut rooms) {
-            count_refusal("open_rooms");
-            let detail = format!("a node has listeners in {rooms_max} rooms ([rooms] open_rooms)");
-            return Err(Refused::new("too-many", detail));
-        }
-        let state = RoomState {
-            feed: Feed::default(),
-            source: Source::Unknown,
-            host: None,
-            is_ready: false,
-            highest_run: 0,
-            failed_parent: None,
-            used_at: now,
-            yields_until: 0,
-            reactions: BTreeMap::new(),
-            children: HashMap::new(),
+    /// Commits one of the operator's actions, or one on behalf of `subject`.
+    ///
+    /// # Errors
+    /// The outcome is unknown.
+    pub async fn perform(
+        &self,
+        room: &StreamName,
+        subject: &str,
+        action: Action,
+    ) -> Result<Receipt, Refused> {
+        let operation = Operation {
+            room: room.to_string(),
+            subject: subject.to_owned(),
+            id: random_id()?,
+            action,
         };
-        let room = Arc::new(OpenRoom {
-            name: name.clone(),
-            state: Mutex::new(state),
-            takeover: tokio::sync::Mutex::default(),
-            changes: watch::Sender::default(),
-        });
-        rooms.insert(name.clone(), Arc::clone(&room));
-        self.settle_now(name);
-        Ok(room)
+        Ok(self.decisions.submit(operation).await?.receipt)
     }
 
-    fn open_rooms(&self) -> Vec<Arc<OpenRoom>> {
-        self.rooms.lock().values().cloned().collect()
+    /// Deletes a chat message or a question for all listeners.
+    ///
+    /// # Errors
+    /// There is no such message, or the room's host does not answer.
+    pub async fn delete(&self, room: &StreamName, message: Cursor) -> Result<(), Refused> {
+        self.feeds.posts.send(room, Post::Delete(message)).await.map(drop)
     }
 
-    /// Has the upkeep look at a room on its next round.
-    fn settle_soon(&self, name: &StreamName) {
-        self.unsettled.lock().insert(name.clone());
+    /// Deletes a room that has no open lot, with its log, on every origin. Without `force`, every
+    /// receiver must have the room's closings.
+    ///
+    /// # Errors
+    /// There is no such room, it is in use, or the outcome is unknown.
+    pub async fn delete_room(&self, room: &StreamName, force: bool) -> Result<(), Refused> {
+        self.directory.delete(room, force).await
     }
 
-    fn settle_now(&self, name: &StreamName) {
-        self.settle_soon(name);
-        self.upkeep.notify_one();
-    }
-
-    /// Changes a room, and wakes its listeners and this node's children if they have something new.
-    fn change<T>(&self, room: &OpenRoom, change: impl FnOnce(&mut RoomState) -> T) -> T {
-        let mut state = room.state.lock();
-        let (before, bytes) = ((state.feed.newest, state.is_ready), state.feed.history_bytes());
-        let result = change(&mut state);
-        // Wrapping, so a shorter history subtracts.
-        let growth = state.feed.history_bytes().wrapping_sub(bytes);
-        self.history_bytes.fetch_add(growth, Ordering::Relaxed);
-        if before != (state.feed.newest, state.is_ready) {
-            state.children.values().for_each(|mailbox| mailbox.announce(&room.name));
-            drop(state);
-            room.changes.send_replace(());
-            self.changes.send_replace(());
+    /// A room's current state, and the size of its log.
+    ///
+    /// # Errors
+    /// No origin with a quorum answers.
+    pub async fn describe(&self, room: &StreamName) -> Result<(Value, u64), String> {
+        let described = self.directory.describe(room).await;
+        let Description { mut state, log_bytes } = described.map_err(|why| why.to_string())?;
+        if state.get("sale").is_some()
+            && let Some(lots) = state["lots"].as_array_mut()
+        {
+            let of_sale = self.queries.all_lots(room, None).await;
+            lots.append(&mut of_sale.map_err(|refused| refused.detail)?);
         }
-        result
+        Ok((state, log_bytes))
+    }
+
+    /// Some of a room's log from `offset`, at least a byte, from any origin that has it. Its chain is
+    /// not checked.
+    ///
+    /// # Errors
+    /// None has.
+    pub async fn read_log(&self, room: &str, offset: u64) -> Result<Vec<u8>, String> {
+        self.copies.read_any(room, offset).await.map_err(|failure| failure.to_string())
+    }
+
+    /// Reads a room's whole log as it is now, checked against its chain.
+    pub(crate) async fn export_log(&self, room: &StreamName) -> Result<LogReader, Failure> {
+        let description = self.directory.describe(room).await?;
+        self.copies.check_not_lost(room.as_str())?;
+        Ok(self.log_until(room.as_str(), description.head().ok_or(Failure::NoHead)?))
+    }
+
+    /// Reads a room's log up to `head`, checked against its chain.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn log_until(&self, room: &str, head: Head) -> LogReader {
+        self.copies.reader(room, Head::default(), head)
+    }
+
+    /// On an origin with a quorum: all rooms as they are now.
+    #[doc(hidden)]
+    pub async fn export(&self) -> Result<Export, Failure> {
+        let committer = &self.origin()?.committer;
+        committer.catch_up().await?;
+        Ok(Export::of(committer.replica.rooms().clone()))
+    }
+
+    /// On an origin: whether the room that `exported` has under this name was deleted since.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn was_deleted(&self, room: &str, exported: &Export) -> bool {
+        let Some(origin) = &self.origin else { return false };
+        let rooms = origin.committer.replica.rooms();
+        rooms.room(room).is_none() || rooms.deleted_at(room) > Some(exported.time())
+    }
+
+    /// The rooms with entries that no other origin that is up has in an intact file. With `force`, one
+    /// that does not answer counts as having none.
+    ///
+    /// # Errors
+    /// That is not known yet: ask again.
+    pub async fn rooms_lost_without(
+        &self,
+        leaving: u64,
+        force: bool,
+    ) -> Result<Vec<String>, String> {
+        let lost = async { self.origin()?.holdings.lost_without(leaving, force).await };
+        lost.await.map_err(|failure| failure.to_string())
+    }
+
+    /// What is wrong with the origins' logs, as far as this origin knows: each origin's id, and a
+    /// description with the remedy.
+    #[must_use]
+    pub fn faults(&self) -> Vec<(u64, String)> {
+        self.origin.as_ref().map_or_else(Vec::new, |origin| origin.committer.health.faults())
     }
 }
 
 fn count_refusal(limit: &'static str) {
     metrics::counter!("headwater_room_limited_total", "limit" => limit).increment(1);
-}
-
-/// Awaits `work` for at most `limit`.
-async fn within<T>(
-    limit: Duration,
-    work: impl Future<Output = Result<T, String>>,
-) -> Result<T, String> {
-    tokio::time::timeout(limit, work).await.unwrap_or_else(|_| Err("no answer in time".into()))
 }

@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
+use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, watch};
 
 pub(crate) use self::files::{draft_of, supplied_copy_of};
@@ -60,6 +61,15 @@ impl State {
         let rest = tail.get(usize::try_from(start).unwrap_or(usize::MAX)..).unwrap_or_default();
         Place::Tail(rest[..rest.len().min(limit as usize)].to_vec())
     }
+}
+
+/// Follows [`Applied`](crate::rules::Applied) in the answer to a batch. Older proposers do not read it.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Supplement {
+    /// The time that the batch got.
+    pub(crate) time: u64,
+    /// For each operation, the JSON of the `private` that belongs in its receipt.
+    pub(crate) privates: Vec<Option<String>>,
 }
 
 /// Where a part of a log is.
@@ -125,9 +135,9 @@ impl Replica {
         let disclose =
             |(operation, receipt)| Some(canonical(&rooms.disclosure(operation, receipt)?));
         let answered = batch.operations.iter().zip(&effects.applied.receipts);
-        let disclosures: Vec<_> = answered.map(disclose).collect();
-        // A released proposer reads only the first part.
-        postcard::to_stdvec(&(effects.applied, rooms.time(), disclosures)).map_err(io::Error::other)
+        let supplement =
+            Supplement { time: rooms.time(), privates: answered.map(disclose).collect() };
+        postcard::to_stdvec(&(effects.applied, supplement)).map_err(io::Error::other)
     }
 
     /// Notes an election.
@@ -156,7 +166,7 @@ impl Replica {
         // A replica without a state has just started, and its files are those of this snapshot.
         if state.rooms.time() > 0 {
             let missing =
-                state.rooms.iter().map(|(name, _)| name).filter(|it| !names.contains(*it));
+                state.rooms.iter().map(|(name, _)| name).filter(|name| !names.contains(*name));
             let known = |name: &&String| state.rooms.room(name).is_some();
             let replaced = rooms.deleted_after(state.rooms.time()).filter(known);
             for room in missing.chain(replaced) {

@@ -9,7 +9,7 @@ use std::path::Path;
 use super::logs::{Logs, Unwritten};
 use crate::disk::{Disk as _, Folder, file_of};
 use crate::entry::Head;
-use crate::rules::{Effects, Rooms, Sales, UnknownFormat};
+use crate::rules::{Effects, Rooms, Sales, UnknownFormat, timing};
 
 const FORMAT: u8 = 2;
 const FORMAT_WITH_SALES: u8 = 3;
@@ -82,9 +82,10 @@ impl Export {
     /// since they are past, each with its room.
     #[must_use]
     pub fn resume(&self, now: u64) -> (Vec<u8>, Vec<(String, String)>) {
-        let (mut rooms, mut effects, mut logs) =
-            (self.0.clone(), Effects::default(), Logs::default());
-        let suspended = rooms.suspend_overdue(now, &mut effects);
+        let mut rooms = self.0.clone();
+        let mut effects = Effects::default();
+        let mut logs = Logs::default();
+        let suspended = timing::suspend_overdue(&mut rooms, now, &mut effects);
         for (from, line) in effects.lines {
             let until = rooms.head(&line.room);
             logs.append(line.room, from, &line.text, until);

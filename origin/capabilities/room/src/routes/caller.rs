@@ -4,11 +4,11 @@ use headwater_access::{
     AccessRequest, Credentials, Grant, Nearness, Refusal, RoomRights, SaleRights,
 };
 use headwater_media::{SessionId, StreamName};
+use headwater_sale::Identity;
 
 use crate::config::Rooms;
 use crate::hub::{Client, GUEST_PREFIX, Visitor};
 use crate::message::{self, NAME_MAX, Refused};
-use crate::rules::sale::Identity;
 use crate::service::RoomService;
 
 /// What a request says about its client.
@@ -87,9 +87,8 @@ impl Caller {
 }
 
 fn refused(refusal: &Refusal) -> Refused {
-    let reason = match refusal.retry_after() {
-        Some(_) => Refused::UNAVAILABLE,
-        None => refusal.problem().0,
-    };
-    Refused::new(reason, refusal.to_string())
+    match refusal.retry_after() {
+        Some(_) => Refused::unreadable(refusal),
+        None => Refused::new(refusal.problem().0, refusal.to_string()),
+    }
 }

@@ -4,18 +4,18 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::caller::Caller;
-use crate::cursor::Cursor;
-use crate::hub::{Listener, Visitor};
-use crate::message::{Renewal, merge};
-use crate::service::RoomService;
 use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade, close_code};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
 use futures_util::stream::{self, FuturesOrdered};
 use futures_util::{SinkExt as _, StreamExt as _};
 use headwater_access::{CLERK, RoomRights, Ticket};
-use serde_json::{Value, json};
+
+use super::caller::Caller;
+use crate::cursor::Cursor;
+use crate::hub::{Listener, Visitor};
+use crate::message::{Answer, Notice, Renewal, Verdict};
+use crate::service::RoomService;
 
 /// Up to here a message that is too long gets an answer. Beyond it the socket is closed.
 const FRAME_BYTES_MAX: usize = 128 << 10;
@@ -38,7 +38,7 @@ pub(super) struct Listening {
 }
 
 /// The answer to a message, and who the client is from then on if that was a fresh token.
-type Answer = (Value, Option<Box<Visitor>>);
+type Answered = (String, Option<Box<Visitor>>);
 
 /// The names of a client's rights.
 fn rights_of(Visitor { client, is_clerk, .. }: &Visitor) -> Vec<&'static str> {
@@ -50,32 +50,35 @@ fn rights_of(Visitor { client, is_clerk, .. }: &Visitor) -> Vec<&'static str> {
 
 impl Listening {
     fn welcome(&self) -> (Cursor, String) {
-        let (rooms, cursor) = (&self.rooms, self.listener.cursor());
-        let welcome = json!({
-            "kind": "welcome", "cursor": cursor.to_string(), "time": rooms.hub.now(),
-            "subject": self.visitor.client.subject, "rights": rights_of(&self.visitor),
-            "guests": self.caller.may_be_guest(rooms), "cluster": rooms.cluster_tag(),
-        });
-        (cursor, welcome.to_string())
+        let cursor = self.listener.cursor();
+        let welcome = Notice::Welcome {
+            subject: self.visitor.client.subject.as_deref(),
+            rights: rights_of(&self.visitor),
+            guests: self.caller.may_be_guest(&self.rooms),
+            cluster: self.rooms.cluster_tag(),
+        };
+        (cursor, welcome.at(cursor, self.rooms.hub.now()))
     }
 
-    fn answer(&self, text: String) -> impl Future<Output = Answer> + use<> {
-        let (rooms, cursor) = (Arc::clone(&self.rooms), self.listener.cursor());
-        let (caller, visitor) = (Arc::clone(&self.caller), Arc::clone(&self.visitor));
+    /// A fresh token is for this connection. All other messages are for the room.
+    fn answer(&self, text: String) -> impl Future<Output = Answered> + use<> {
+        let rooms = Arc::clone(&self.rooms);
+        let caller = Arc::clone(&self.caller);
+        let visitor = Arc::clone(&self.visitor);
+        let cursor = self.listener.cursor();
         async move {
             let Some(Renewal { id, token }) = Renewal::parse(&text) else {
-                return (rooms.hub.handle_as(&visitor, &text, Some(cursor)).await, None);
+                let answer = rooms.hub.intake.handle(&visitor, &text, Some(cursor)).await;
+                return (answer.to_text(), None);
             };
             let renewed = Box::pin(async { caller.renew(&rooms, &visitor, &token?).await }).await;
-            let mut answer = match &renewed {
+            let (verdict, fresh) = match renewed {
                 Ok(fresh) => {
-                    json!({ "kind": "receipt", "accepted": true, "rights": rights_of(fresh) })
+                    (Verdict::Renewed { rights: rights_of(&fresh) }, Some(Box::new(fresh)))
                 }
-                Err(refused) => refused.describe(),
+                Err(refused) => (Verdict::Refused(refused), None),
             };
-            merge(&mut answer, json!({ "cursor": cursor.to_string(), "time": rooms.hub.now() }));
-            merge(&mut answer, id.map_or(Value::Null, |id| json!({ "id": id })));
-            (answer, renewed.ok().map(Box::new))
+            (Answer { id, cursor, time: rooms.hub.now(), verdict }.to_text(), fresh)
         }
     }
 
@@ -140,12 +143,12 @@ impl Listening {
                     Err(end) => return Some(end),
                 },
                 Some(answered) = pending.next() => {
-                    let (answer, renewed): Answer = answered;
+                    let (answer, renewed): Answered = answered;
                     if let Some(visitor) = renewed {
                         self.listener.serve(&visitor);
                         self.visitor = visitor.into();
                     }
-                    outgoing.push(Message::text(answer.to_string()));
+                    outgoing.push(Message::text(answer));
                 }
                 incoming = socket.recv(), if pending.len() < PENDING_MAX => {
                     let text = match incoming? {

@@ -1,39 +1,35 @@
 //! `/rooms/{stream}`: a WebSocket, or `POST` for one message and `/-/events` to listen.
 //! Below it are a sale's pages and catalogue.
 
+mod answers;
 mod caller;
 mod listening;
 mod sale;
 
-use crate::service::RoomService;
-use headwater_context::Context;
-use headwater_http::Problem;
-use headwater_http::cors::{ANY_ORIGIN, preflight};
-use headwater_http::errors;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::hub::Visitor;
-use crate::message::Refused;
 use axum::body::Body;
 use axum::extract::ws::WebSocketUpgrade;
 use axum::extract::{FromRequestParts as _, State};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use axum::{Extension, Json, Router};
+use axum::{Extension, Router};
 use headwater_access::request::HttpRequest;
 use headwater_access::{Action, Protocol};
+use headwater_context::Context;
+use headwater_http::cors::{ANY_ORIGIN, preflight};
+use headwater_http::params::{self, PathParam};
+use headwater_http::{Peer, Problem, errors};
 use headwater_media::StreamName;
 use http::StatusCode;
-use http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use http::request::Parts;
-use serde_json::{Value, json};
 
 use self::caller::Caller;
 use self::listening::Listening;
-use headwater_http::Peer;
-use headwater_http::params::{self, PathParam};
-use headwater_http::problem::PROBLEM_TYPE;
+use crate::hub::{Listener, Visitor};
+use crate::message::Refused;
+use crate::service::RoomService;
 
 pub(crate) fn router() -> Router<Arc<RoomService>> {
     Router::new().route("/rooms/{*stream}", get(listen).post(send).options(preflight))
@@ -109,10 +105,8 @@ impl<'a> Visit<'a> {
             .transpose()
             .map_err(|why| Refused::invalid(format!("after: {why}")))?;
         let visitor = self.caller.visitor(rooms, ticket.grant())?;
-        let listener = rooms
-            .hub
-            .listen_for(&visitor, after)
-            .map_err(|refused| errors::limit_reached(refused.detail, 5))?;
+        let listener = Listener::for_visitor(&rooms.hub, &visitor, after)
+            .map_err(|denial| errors::limit_reached(denial.to_string(), 5))?;
         let caller = Arc::new(self.caller.of_session(ticket.session()));
         Ok(Listening {
             rooms: Arc::clone(rooms),
@@ -172,52 +166,8 @@ async fn send(
         let room = params::stream(&params::path(path)?)?;
         let visitor = Visit::new(&rooms, (peer, &parts), room).authorize().await?;
         let text = rooms.context.body_text(body).await?;
-        Ok::<_, Problem>(answer(rooms.hub.handle_as(&visitor, &text, None).await))
+        let answer = rooms.hub.intake.handle(&visitor, &text, None).await;
+        Ok::<_, Problem>(answers::response(&answer))
     };
     (ANY_ORIGIN, respond.await).into_response()
-}
-
-/// The status, type and title of a refusal.
-fn kind_of(reason: &str) -> (StatusCode, &'static str, &'static str) {
-    match reason {
-        "invalid" => (StatusCode::BAD_REQUEST, "invalid-request", "Invalid request"),
-        "too-large" => (StatusCode::PAYLOAD_TOO_LARGE, "body-too-large", "Too large"),
-        "not-allowed" => (StatusCode::FORBIDDEN, "not-allowed", "Not allowed"),
-        "not-found" => (StatusCode::NOT_FOUND, "not-found", "Not found"),
-        "too-many" => (StatusCode::TOO_MANY_REQUESTS, "too-many", "Too many"),
-        Refused::UNAVAILABLE | "filter-failed" => {
-            (StatusCode::SERVICE_UNAVAILABLE, "unavailable", "Unavailable")
-        }
-        _ => (StatusCode::CONFLICT, "refused", "Refused"),
-    }
-}
-
-impl From<Refused> for Problem {
-    fn from(Refused { reason, detail }: Refused) -> Self {
-        let (status, slug, title) = kind_of(&reason);
-        Self::new(status, slug, title, detail).with_reason(reason)
-    }
-}
-
-/// A refusal by the room's rules is a receipt like any other. Other refusals are also problem documents.
-fn answer(mut answer: Value) -> Response {
-    let kind = answer["reason"]
-        .as_str()
-        .map(kind_of)
-        .filter(|(status, ..)| *status != StatusCode::CONFLICT);
-    if let Some(((status, slug, title), members)) = kind.zip(answer.as_object_mut()) {
-        members.extend(
-            [("type", json!(slug)), ("title", json!(title)), ("status", json!(status.as_u16()))]
-                .map(|(name, value)| (name.to_owned(), value)),
-        );
-    }
-    let mut response = ([(CACHE_CONTROL, "no-store")], Json(answer)).into_response();
-    if let Some((status, ..)) = kind {
-        *response.status_mut() = status;
-        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(PROBLEM_TYPE));
-        if matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE) {
-            response.headers_mut().insert(RETRY_AFTER, HeaderValue::from(1));
-        }
-    }
-    response
 }

@@ -11,15 +11,14 @@ use http::header::{
 use super::Visit;
 use crate::export::{Edition, send_log};
 use crate::hub::{PAGE_LOTS_MAX, Query};
-use crate::message::Refused;
+use crate::message::{Reason, Refused};
 use crate::service::RoomService;
 
 const PAGES: [&str; 3] = ["clerk", "sale", "board"];
 
 pub(super) async fn keys(rooms: &RoomService) -> Result<Response, Problem> {
-    let keys = rooms.hub.key_set().await;
-    let keys =
-        keys.map_err(|why| Problem::from(Refused::new(Refused::UNAVAILABLE, why)).retry_after(1))?;
+    let keys = rooms.hub.decisions.key_set().await;
+    let keys = keys.map_err(|why| Problem::from(Refused::unreadable(why)).retry_after(1))?;
     Ok(([(CONTENT_TYPE, "application/jwk-set+json"), (CACHE_CONTROL, "no-cache")], keys)
         .into_response())
 }
@@ -52,15 +51,16 @@ impl Visit<'_> {
         let visitor = self.authorize().await?;
         if !(visitor.is_clerk || visitor.client.rights.bid && visitor.client.subject.is_some()) {
             let detail = "the log is for bidders: it needs a token with a subject, and \"bid\" in its room claim";
-            return Err(Refused::new("not-allowed", detail).into());
+            return Err(Refused::because(Reason::NotAllowed, detail).into());
         }
-        self.rooms.hub.admit_read(&visitor.client)?;
+        self.rooms.hub.intake.gate.admit_read(&visitor.client).map_err(Refused::from)?;
         send_log(&self.rooms.hub, self.caller.room.clone(), Edition::Bidders).await
     }
 
     async fn catalogue(&self, query: Query) -> Result<Response, Problem> {
-        self.rooms.hub.admit_read(&self.authorize().await?.client)?;
-        let (digest, text) = self.rooms.hub.query_public(&self.caller.room, &query).await?;
+        let visitor = self.authorize().await?;
+        self.rooms.hub.intake.gate.admit_read(&visitor.client).map_err(Refused::from)?;
+        let (digest, text) = self.rooms.hub.queries.ask_public(&self.caller.room, &query).await?;
         let tag = format!("\"{:016x}\"", digest.short());
         let known = self.parts.headers.get(IF_NONE_MATCH).and_then(|tags| tags.to_str().ok());
         let is_known = known.is_some_and(|tags| tags.contains(&tag));

@@ -1,12 +1,11 @@
 //! A poll, with one vote per subject.
 
-use schemars::JsonSchema;
 use std::collections::BTreeSet;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
-use super::{Choice, Refusal};
+use super::{Choice, Refusal, RoomEntry};
 use crate::entry::Hash;
 
 const VOTERS_MAX: usize = 1_000_000;
@@ -64,8 +63,8 @@ impl Poll {
         self.opened_at
     }
 
-    pub(crate) fn describe(&self, name: &str) -> Value {
-        json!(self.view(name))
+    pub(crate) fn entry<'a>(&'a self, name: &'a str) -> RoomEntry<'a> {
+        RoomEntry::Poll(self.view(name))
     }
 
     pub(super) fn view<'a>(&'a self, name: &'a str) -> PollView<'a> {
@@ -86,7 +85,7 @@ impl Poll {
 
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "Poll")]
-pub(super) struct PollView<'a> {
+pub(crate) struct PollView<'a> {
     #[schemars(extend("const" = "poll"))]
     kind: &'static str,
     poll: &'a str,
@@ -98,4 +97,19 @@ pub(super) struct PollView<'a> {
     votes: Vec<u64>,
     /// Milliseconds since 1970.
     opened_at: u64,
+}
+
+impl<'a> PollView<'a> {
+    /// A poll that has just opened.
+    pub(super) fn new(name: &'a str, question: &'a str, choices: &'a [String], time: u64) -> Self {
+        Self {
+            kind: "poll",
+            poll: name,
+            state: "open",
+            question,
+            choices: choices.iter().map(String::as_str).collect(),
+            votes: vec![0; choices.len()],
+            opened_at: time,
+        }
+    }
 }

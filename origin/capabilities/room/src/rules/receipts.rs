@@ -4,62 +4,11 @@ use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-use super::SaleRefusal;
+use super::Refusal;
 use crate::entry::Hash;
 
 /// About 7 MB. A bid that is repeated later than this is too low, so it still counts only once.
 const RECEIPTS_MAX: usize = 65_536;
-
-/// Why an operation changed nothing.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[non_exhaustive]
-#[allow(missing_docs, reason = "the messages say it")]
-pub enum Refusal {
-    #[error("the lowest bid is now {minimum}")]
-    TooLow { minimum: u64 },
-    #[error("this lot or poll is closed, and stays closed")]
-    Closed,
-    #[error("it has not opened, or does not exist")]
-    NotOpen,
-    #[error("this subject is banned from the room")]
-    Banned,
-    #[error("this subject has already voted")]
-    AlreadyVoted,
-    #[error("the poll has no such choice")]
-    NoSuchChoice,
-    #[error("the room has no lot or poll of this name")]
-    NotFound,
-    #[error(
-        "closes_at must be after opens_at and in the future, in milliseconds since 1970 or RFC 3339"
-    )]
-    InThePast,
-    #[error("the poll already has votes: give the new one another name")]
-    Begun,
-    #[error("the limit of rooms, unclosed lots, voters or bans is reached")]
-    Full,
-    #[error("this id was used for another message: give each a new one")]
-    IdReused,
-    #[error(transparent)]
-    Sale(SaleRefusal),
-}
-
-impl Refusal {
-    /// The `reason` of a receipt.
-    #[must_use]
-    pub fn reason(self) -> &'static str {
-        match self {
-            Self::TooLow { .. } => "too-low",
-            Self::Closed => "closed",
-            Self::NotOpen => "not-open",
-            Self::Banned => "not-allowed",
-            Self::AlreadyVoted | Self::Begun => "already-voted",
-            Self::NoSuchChoice | Self::InThePast | Self::IdReused => "invalid",
-            Self::NotFound => "not-found",
-            Self::Full => "too-many",
-            Self::Sale(refusal) => refusal.reason(),
-        }
-    }
-}
 
 /// The `seq` and the hash of the operation's entry, or why it has none.
 pub type Outcome = Result<(u64, Hash), Refusal>;

@@ -1,28 +1,29 @@
 //! Connects the rooms to the cluster, the streams and the operator's services.
 
-use crate::config::Rooms;
-use headwater_context::Context;
-use headwater_context::calls::CallKind;
-use headwater_context::meeting::{Events, KeptEvent, RelayTree};
-use http::Request;
-use http::header::CONTENT_TYPE;
-use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
-use crate::Replica;
-use crate::hub::{Limits, Node, Placement, Settings, Vouched};
-use crate::rules::{LOT_CLOSED, LOT_REOPENED, event_of};
 use async_trait::async_trait;
 use headwater_access::{AccessRequest, Action, Protocol};
 use headwater_cluster::application::Application;
 use headwater_cluster::command::{NodeState, Role};
 use headwater_cluster::id::{NodeId, WallTime};
 use headwater_cluster::view::View;
+use headwater_context::Context;
+use headwater_context::calls::CallKind;
+use headwater_context::meeting::{Events, KeptEvent, RelayTree};
 use headwater_live::layers::newest;
 use headwater_media::StreamName;
+use http::Request;
+use http::header::CONTENT_TYPE;
 use parking_lot::Mutex;
+use serde_json::Value;
+
+use crate::Replica;
+use crate::config::Rooms;
+use crate::hub::{Limits, Node, Placement, Settings, Vouched};
+use crate::outline::{LOT_CLOSED, LOT_REOPENED, Outline};
 
 /// Digits of an entry's hash in the id of its event.
 const ID_DIGITS: usize = 24;
@@ -40,11 +41,12 @@ pub(super) struct Surroundings {
 fn event_for(room: &StreamName, entry: &str) -> KeptEvent {
     // The rooms offer only entries that they have just written or parsed, with a hash and a time.
     let entry: Value = serde_json::from_str(entry).unwrap_or_default();
+    let outline = Outline::of(&entry);
     KeptEvent {
-        id: entry["hash"].as_str().unwrap_or_default().chars().take(ID_DIGITS).collect(),
-        name: event_of(&entry).unwrap_or(LOT_CLOSED),
+        id: outline.hash.chars().take(ID_DIGITS).collect(),
+        name: outline.event().unwrap_or(LOT_CLOSED),
         stream: room.clone(),
-        time: headwater_media::WallTime(entry["time"].as_i64().unwrap_or(0).saturating_mul(1_000)),
+        time: headwater_media::WallTime((outline.time as i64).saturating_mul(1_000)),
         detail: ("lot", entry),
     }
 }

@@ -3,11 +3,11 @@
 use std::collections::HashMap;
 use std::io::BufRead;
 
+use headwater_sale::{Replay, ReplayError};
 use serde_json::Value;
 
 use super::{Fault, Verified};
 use crate::entry::{Hash, Members, SALE_VERSION, VERSION, canonical};
-use crate::rules::sale::Replay;
 use crate::secret::is_sealed_in;
 use crate::signature::statement_in;
 
@@ -57,6 +57,39 @@ pub struct Receipted {
     pub retracted: Option<(u64, String)>,
 }
 
+/// What is wrong with a line.
+#[derive(Debug, thiserror::Error)]
+enum LineFault {
+    #[error("not a JSON object ({0})")]
+    NotJson(#[from] serde_json::Error),
+    #[error("the entry has no `hash`")]
+    NoHash,
+    #[error("its `hash` is no SHA-256")]
+    MalformedHash,
+    #[error("entry {seq} was changed: its content has the hash {hash}, not {stated}")]
+    Changed { seq: u64, hash: Hash, stated: Value },
+    #[error("the entry has version {0}, and this program reads up to {SALE_VERSION}")]
+    UnknownVersion(Value),
+    #[error("entry {seq} is missing: found entry {found}")]
+    Missing { seq: u64, found: Value },
+    #[error("entry {0} does not follow the one before: either was replaced")]
+    Unchained(u64),
+    #[error("the `private` of entry {0} was changed: it is not what was sealed")]
+    PrivateChanged(u64),
+    #[error("entry {0} is withheld, which no entry of a sale may be")]
+    WithheldInSale(u64),
+    #[error("entry {seq} breaks the rules of the sale: {cause}")]
+    BreaksRules { seq: u64, cause: ReplayError },
+    #[error("the log was cut short: the rules give a further bid for a maximum")]
+    CutShort,
+}
+
+impl LineFault {
+    fn at(self, line: u64) -> Fault {
+        Fault::Entry { line, what: self.to_string() }
+    }
+}
+
 /// An entry without its `hash`, and its `private` apart.
 struct Entry {
     members: Members,
@@ -86,9 +119,7 @@ impl Audit {
             if bytes.is_empty() {
                 continue;
             }
-            let entry = report
-                .take(bytes, self.allows_withheld)
-                .map_err(|what| Fault::Entry { line, what })?;
+            let entry = report.take(bytes, self.allows_withheld).map_err(|fault| fault.at(line))?;
             for index in wanted.remove(&*report.chain.hash.to_string()).unwrap_or_default() {
                 if let Some(member) = entry.difference_from(&self.receipts[index]) {
                     return Err(self.blame(index, Fault::OtherReceipt { line, member }));
@@ -107,8 +138,7 @@ impl Audit {
             _ => {}
         }
         if report.sealed == 0 && !report.replay.is_complete() {
-            let what = "the log was cut short: the rules give a further bid for a maximum".into();
-            return Err(Fault::Entry { line: last_line, what });
+            return Err(LineFault::CutShort.at(last_line));
         }
         report.replayed_lots = report.replay.lots().filter(|_| report.sealed == 0);
         Ok(report)
@@ -149,46 +179,39 @@ impl Report {
         }
     }
 
-    /// Takes the next line. An error says what is wrong with it.
-    fn take(&mut self, line: &[u8], allows_withheld: bool) -> Result<Entry, String> {
-        let mut members: Members =
-            serde_json::from_slice(line).map_err(|error| format!("not a JSON object ({error})"))?;
-        let stated = members.remove("hash").ok_or("the entry has no `hash`")?;
+    /// Takes the next line.
+    fn take(&mut self, line: &[u8], allows_withheld: bool) -> Result<Entry, LineFault> {
+        let mut members: Members = serde_json::from_slice(line)?;
+        let stated = members.remove("hash").ok_or(LineFault::NoHash)?;
         let seq = self.chain.entries + 1;
         let private = members.contains_key("sealed").then(|| members.remove("private")).flatten();
         let is_withheld = allows_withheld && members.keys().eq(["previous", "seq"]);
         let hash = match is_withheld {
-            true => stated.as_str().and_then(Hash::parse).ok_or("its `hash` is no SHA-256")?,
+            true => stated.as_str().and_then(Hash::parse).ok_or(LineFault::MalformedHash)?,
             false => Hash::of(canonical(&members).as_bytes()),
         };
         let member = |name: &str| members.get(name).unwrap_or(&Value::Null);
         if stated != hash.to_string() {
-            return Err(format!(
-                "entry {seq} was changed: its content has the hash {hash}, not {stated}"
-            ));
+            return Err(LineFault::Changed { seq, hash, stated });
         }
         if !is_withheld && ![VERSION, SALE_VERSION].iter().any(|known| member("v") == known) {
-            let found = member("v");
-            return Err(format!(
-                "the entry has version {found}, and this program reads up to {SALE_VERSION}"
-            ));
+            return Err(LineFault::UnknownVersion(member("v").clone()));
         }
         if *member("seq") != seq {
-            return Err(format!("entry {seq} is missing: found entry {}", member("seq")));
+            return Err(LineFault::Missing { seq, found: member("seq").clone() });
         }
         if *member("previous") != self.chain.hash.to_string() {
-            return Err(format!("entry {seq} does not follow the one before: either was replaced"));
+            return Err(LineFault::Unchained(seq));
         }
         if private.as_ref().is_some_and(|private| !is_sealed_in(private, &members)) {
-            return Err(format!(
-                "the `private` of entry {seq} was changed: it is not what was sealed"
-            ));
+            return Err(LineFault::PrivateChanged(seq));
         }
         // A sale seals its votes and bans, so this could only hide something else.
         if is_withheld && self.replay.sale().is_some() {
-            return Err(format!("entry {seq} is withheld, which no entry of a sale may be"));
+            return Err(LineFault::WithheldInSale(seq));
         }
-        (self.chain.entries, self.chain.hash) = (seq, hash);
+        self.chain.entries = seq;
+        self.chain.hash = hash;
         if member("action") == "next" {
             self.later_sale = member("sale").as_u64();
         }
@@ -196,7 +219,7 @@ impl Report {
         self.sealed += u64::from(members.contains_key("sealed") && private.is_none());
         if self.sealed == 0 {
             let replayed = self.replay.take(&members, private.as_ref());
-            replayed.map_err(|why| format!("entry {seq} breaks the rules of the sale: {why}"))?;
+            replayed.map_err(|cause| LineFault::BreaksRules { seq, cause })?;
         }
         Ok(Entry { members, private })
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use headwater_http::Problem;
 use headwater_http::api::{Call, Json, Parameter};
+use headwater_sale::{BidderView, Command};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -11,7 +12,6 @@ use super::bodies::{BidderBody, name};
 use super::clerk;
 use crate::api::changes::{Done, accepted};
 use crate::hub::Query;
-use crate::rules::sale::{BidderView, Command};
 use crate::service::RoomService;
 
 pub(super) const PADDLE: Parameter<String> =

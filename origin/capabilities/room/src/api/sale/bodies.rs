@@ -3,18 +3,18 @@
 
 use headwater_context::values::Length;
 use headwater_http::Problem;
+use headwater_sale::catalogue::decimals;
+use headwater_sale::{
+    Band, Bid, Command, FLOOR, Increments, LotCommand, NextSale, Particulars, PremiumBand, Source,
+    Terms,
+};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value;
 
 use crate::api::bodies::currency;
-use crate::catalogue::decimals;
 use crate::message::{NAME_MAX, Refused, TEXT_MAX, integer, printable, text};
 use crate::rules::INTEGER_MAX;
-use crate::rules::sale::{
-    Band, Bid, Command, FLOOR, Increments, LotCommand, NextSale, Particulars, PremiumBand, Source,
-    Terms,
-};
 
 const BANDS_MAX: usize = 100;
 /// As in a token.

@@ -5,6 +5,10 @@ use std::sync::Arc;
 use headwater_http::api::{Call, Json, Parameter};
 use headwater_http::problem::RowError;
 use headwater_http::{Problem, errors};
+use headwater_sale::catalogue::{
+    Catalogue, Changes, Listing, Mistake, Reading, UtcOffset, read_csv, read_json,
+};
+use headwater_sale::{Command, LotCommand, SaleLotView, SaleView, reconcile};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -12,15 +16,10 @@ use serde_json::Value;
 use super::bodies::{EditBody, TermsBody};
 use super::results::link_clips;
 use super::selling::{lot_name, on_lot};
-use super::update::reconcile;
 use super::{clerk, reader};
 use crate::api::changes::{Done, accepted};
-use crate::catalogue::{
-    Catalogue, Changes, Listing, Mistake, Reading, UtcOffset, read_csv, read_json,
-};
 use crate::hub::{Clerk, Query};
-use crate::message::Refused;
-use crate::rules::sale::{Command, LotCommand, SaleLotView, SaleView};
+use crate::message::{Reason, Refused};
 use crate::rules::{Refusal, SaleRefusal};
 use crate::service::RoomService;
 
@@ -65,12 +64,12 @@ pub(super) async fn put_terms(
 
 pub(super) async fn terms(rooms: Arc<RoomService>, call: Call) -> Result<Json<SaleView>, Problem> {
     reader(&rooms, &call).await?;
-    Ok(Json(rooms.hub.query(&call.stream()?, &Query::Terms, &[]).await?))
+    Ok(Json(rooms.hub.queries.ask(&call.stream()?, &Query::Terms, &[]).await?))
 }
 
 pub(super) async fn lots(rooms: Arc<RoomService>, call: Call) -> Result<Json<LotList>, Problem> {
     let (room, proof) = (call.stream()?, reader(&rooms, &call).await?.map(|clerk| clerk.proof));
-    let mut lots = rooms.hub.all_lots(&room, proof.is_some(), &proof.unwrap_or_default()).await?;
+    let mut lots = rooms.hub.queries.all_lots(&room, proof.as_deref()).await?;
     link_clips(&rooms, &call, &mut lots).await?;
     Ok(Json(LotList { lots }))
 }
@@ -78,7 +77,7 @@ pub(super) async fn lots(rooms: Arc<RoomService>, call: Call) -> Result<Json<Lot
 pub(super) async fn lot(rooms: Arc<RoomService>, call: Call) -> Result<Json<SaleLotView>, Problem> {
     let (room, proof) = (call.stream()?, reader(&rooms, &call).await?.map(|clerk| clerk.proof));
     let query = Query::Lot { name: lot_name(&call)?, as_clerk: proof.is_some() };
-    let mut lot = rooms.hub.query(&room, &query, &proof.unwrap_or_default()).await?;
+    let mut lot = rooms.hub.queries.ask(&room, &query, &proof.unwrap_or_default()).await?;
     link_clips(&rooms, &call, std::slice::from_mut(&mut lot)).await?;
     Ok(Json(lot))
 }
@@ -98,13 +97,13 @@ pub(super) async fn import(
     let (dry_run, updates) = (call.flag(&DRY_RUN), call.flag(&UPDATE));
     let mut catalogue = read(&clerk, &call).await?;
     if updates {
-        reconcile(&mut catalogue, &rooms.hub.all_lots(&clerk.room, true, &clerk.proof).await?);
+        reconcile(&mut catalogue, &clerk.lots().await?);
         let mistake = |(row, listing): &(usize, Listing)| {
             listing.check().err().map(|mistake| Mistake { row: Some(*row), ..mistake })
         };
         let mistakes: Vec<_> = catalogue.rows.iter().filter_map(mistake).collect();
         if !mistakes.is_empty() {
-            return Err(refusal("invalid", mistakes));
+            return Err(refusal(Reason::Invalid.code(), mistakes));
         }
     }
     let Catalogue { rows, warnings } = catalogue;
@@ -143,7 +142,9 @@ async fn read(clerk: &Clerk, call: &Call<CatalogueBody>) -> Result<Catalogue, Pr
         true => read_json(&bytes),
         false => read_csv(&bytes, &Reading { currency: &currency, utc_offset }),
     });
-    read.await.map_err(Refused::unavailable)?.map_err(|mistakes| refusal("invalid", mistakes))
+    read.await
+        .map_err(Refused::unavailable)?
+        .map_err(|mistakes| refusal(Reason::Invalid.code(), mistakes))
 }
 
 async fn check_against_sale(
@@ -152,7 +153,8 @@ async fn check_against_sale(
     updates: bool,
 ) -> Result<(), Problem> {
     let objections = clerk.objections(lots, updates).await?;
-    let (mut mistakes, mut reason) = (Vec::new(), "invalid");
+    let mut mistakes = Vec::new();
+    let mut reason = Reason::Invalid.code();
     for ((row, Listing { lot, .. }), objection) in rows.iter().zip(lots).zip(objections) {
         let (column, detail) = match objection {
             None => continue,

@@ -6,7 +6,6 @@ mod catalogue;
 mod results;
 mod selling;
 mod series;
-mod update;
 
 use std::sync::Arc;
 
@@ -17,7 +16,7 @@ use http::{Method, StatusCode};
 
 use super::{LOT, LOT_NAME, REFUSALS, Sight, idempotency_key, sight, unavailable, visit};
 use crate::hub::Clerk;
-use crate::message::Refused;
+use crate::message::{Reason, Refused};
 use crate::service::RoomService;
 
 const SALE: &str = "/api/v1/rooms/{stream}/-/sale";
@@ -145,7 +144,7 @@ fn lacks_right(other_rights: &str) -> Problem {
         "this needs a token with \"clerk\" in its room claim and this stream in its play claim, or \
          with {other_rights}"
     );
-    Refused::new("not-allowed", detail).into()
+    Refused::because(Reason::NotAllowed, detail).into()
 }
 
 /// The caller as a clerk, or `None` if it may read the sale without its secrets.

@@ -6,14 +6,14 @@ use axum::response::{IntoResponse as _, Response};
 use headwater_http::Problem;
 use headwater_http::api::{Call, Parameter};
 use headwater_media::WallTime;
+use headwater_sale::catalogue::{Dialect, ResultRow, write_results};
+use headwater_sale::{FLOOR, LotOutcome, SaleLotView, SaleView, Source};
 use http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE, HOST};
 use http::uri::Authority;
 
 use super::clerk;
-use crate::catalogue::{Dialect, ResultRow, write_results};
 use crate::hub::{Clerk, Query};
 use crate::message::Refused;
-use crate::rules::sale::{FLOOR, LotOutcome, SaleLotView, SaleView, Source};
 use crate::service::RoomService;
 
 pub(super) const SALE: Parameter<u32> =
@@ -50,7 +50,7 @@ async fn lots_of(
 ) -> Result<(String, Vec<SaleLotView>), Refused> {
     let SaleView { currency, sale: present, .. } = clerk.query(&Query::Terms).await?;
     let Some(number) = number.filter(|number| *number != present) else {
-        return Ok((currency, clerk.hub.all_lots(&clerk.room, true, &clerk.proof).await?));
+        return Ok((currency, clerk.lots().await?));
     };
     let sale = clerk.earlier_sale(number).await?;
     let lots = sale.lots_after(None).into_iter().flatten().map(|lot| sale.view_for_clerk(lot));

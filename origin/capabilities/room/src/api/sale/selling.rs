@@ -5,6 +5,7 @@ use std::sync::Arc;
 use headwater_access::Action;
 use headwater_http::api::Call;
 use headwater_http::{Problem, errors};
+use headwater_sale::{Command, LotCommand};
 use serde_json::Value;
 
 use super::bodies::{AskBody, BidBody, CloseBody, PassBody};
@@ -12,9 +13,8 @@ use super::clerk;
 use crate::api::bodies::LotBody;
 use crate::api::changes::{Done, accepted, perform, put_lot_named};
 use crate::hub::{Clerk, Query};
-use crate::message::{NAME_MAX, Refused, integer, text};
+use crate::message::{NAME_MAX, Reason, Refused, integer, text};
 use crate::rules;
-use crate::rules::sale::{Command, LotCommand};
 use crate::service::RoomService;
 
 const BODY_BYTES_MAX: usize = 64 << 10;
@@ -100,8 +100,8 @@ async fn is_plain_operator<B>(rooms: &RoomService, call: &Call<B>) -> Result<boo
 }
 
 async fn has_sale<B>(rooms: &RoomService, call: &Call<B>) -> Result<bool, Problem> {
-    match rooms.hub.query::<Value>(&call.stream()?, &Query::Terms, &[]).await {
-        Err(refused) if refused.reason == "not-found" => Ok(false),
+    match rooms.hub.queries.ask::<Value>(&call.stream()?, &Query::Terms, &[]).await {
+        Err(refused) if refused.is(Reason::NotFound) => Ok(false),
         terms => Ok(terms.map(|_| true)?),
     }
 }

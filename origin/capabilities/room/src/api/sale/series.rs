@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use headwater_http::Problem;
 use headwater_http::api::{Call, Json};
+use headwater_sale::{SaleSummary, SaleView};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -11,7 +12,6 @@ use super::bodies::NextBody;
 use super::{clerk, reader};
 use crate::api::changes::accepted;
 use crate::hub::Query;
-use crate::rules::sale::{SaleSummary, SaleView};
 use crate::service::RoomService;
 
 #[derive(Serialize, JsonSchema)]
@@ -35,6 +35,6 @@ pub(super) async fn earlier(
     call: Call,
 ) -> Result<Json<SaleList>, Problem> {
     reader(&rooms, &call).await?;
-    let ended = rooms.hub.ended_sales(&call.stream()?).await?;
+    let ended = rooms.hub.queries.ended_sales(&call.stream()?).await?;
     Ok(Json(SaleList { sales: ended.into_iter().map(|sale| sale.summary).collect() }))
 }

@@ -15,7 +15,6 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::caller::{Caller, ROOM, TIMEOUT};
-use crate::message::merge;
 use crate::{Replica, Replicated, RoomService, SCHEMA, file_of};
 
 const SIGNING_SECRET: &str = "a-made-up-secret-of-more-than-32-bytes";
@@ -114,7 +113,7 @@ impl AuctionHouse {
     /// A client on another machine. Unless `claims` say otherwise, it may play the room's stream.
     pub(super) fn caller(&self, claims: Value) -> Caller<'_> {
         let mut all_claims = json!({ "exp": YEAR_2100, "play": ROOM });
-        merge(&mut all_claims, claims);
+        all_claims.as_object_mut().unwrap().extend(claims.as_object().unwrap().clone());
         Caller::new(&self.node, sign(SIGNING_SECRET, &all_claims).unwrap())
     }
 

@@ -250,7 +250,7 @@ async fn a_deleted_room_leaves_every_disk_and_its_name_starts_afresh() {
     world.disk(2).set(Condition::NoDescriptors);
     delete().await.unwrap();
     assert_eq!(delete().await.unwrap_err().reason, "not-found");
-    assert_eq!(world.hub(RELAY).list("", 10).await, Ok(vec![]));
+    assert_eq!(world.hub(RELAY).directory.list("", 10).await.unwrap(), []);
 
     let log = world.sell("sale", 2).await;
     assert_eq!(verify(&log[..], None).unwrap().entries, 3, "the ids of the bids count as new");
@@ -276,7 +276,7 @@ async fn without_an_origin_or_a_quorum_no_room_is_listed_backed_up_or_deleted() 
     world.close_lot("sale", "1").await;
     let assert_refused = async |node| {
         let hub = world.hub(node);
-        assert!(hub.list("", 10).await.is_err() && hub.export().await.is_err());
+        assert!(hub.directory.list("", 10).await.is_err() && hub.export().await.is_err());
         assert_eq!(hub.delete_room(&name("sale"), true).await.unwrap_err().reason, "unavailable");
     };
     world.shared.lock().silent.insert(1);
@@ -286,7 +286,7 @@ async fn without_an_origin_or_a_quorum_no_room_is_listed_backed_up_or_deleted() 
     assert_refused(RELAY).await;
     assert_refused(1).await;
     world.shared.lock().uncommitted = None;
-    assert_eq!(world.hub(RELAY).list("", 10).await.unwrap()[0].room, "sale");
+    assert_eq!(world.hub(RELAY).directory.list("", 10).await.unwrap()[0].room, "sale");
 }
 
 #[test]

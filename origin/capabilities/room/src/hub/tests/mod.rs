@@ -2,6 +2,7 @@
 
 mod chat;
 mod closings;
+mod filter;
 mod logs;
 mod outages;
 mod released;
@@ -20,13 +21,16 @@ use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use super::calls::NOT_UNDERSTOOD;
 use super::{Call, Client, Hub, Limits, Node, Placement, Settings, Vouched};
-use crate::rules::{Action, LotTerms, event_of};
+use crate::outline::event_of;
+use crate::rules::{Action, LotTerms};
 use crate::testing::MemoryDisk;
 use crate::{Replica, file_of};
 
 const RELAY: u64 = 100;
+const ROOM: &str = "sale";
+/// As the older releases say it.
+const NOT_UNDERSTOOD: &str = "this node does not understand the call";
 
 struct Process {
     hub: Arc<Hub>,
@@ -54,6 +58,8 @@ struct Shared {
     receivers_down: BTreeSet<String>,
     /// Receiver and lot.
     received: Vec<(String, String)>,
+    /// The word filter's status and body, if there is a filter. It fails at 0, and hangs at 1.
+    filter: Option<(u16, &'static str)>,
     /// No token can be checked.
     access_is_down: bool,
     /// The names of the events that receivers have taken.
@@ -185,7 +191,9 @@ impl World {
     }
 
     async fn export(&self, node: u64, room: &str) -> Result<Vec<u8>, String> {
-        let (mut reader, mut log) = (self.hub(node).export_log(&name(room)).await?, Vec::new());
+        let reader = self.hub(node).export_log(&name(room)).await;
+        let mut reader = reader.map_err(|failure| failure.to_string())?;
+        let mut log = Vec::new();
         while let Some(entries) = reader.next().await.map_err(|error| error.to_string())? {
             log.extend(entries);
         }
@@ -218,7 +226,8 @@ impl Node for TestNode {
     }
 
     fn settings(&self) -> Settings {
-        Settings { listeners_max: 20_000, ..Settings::default() }
+        let filter = self.world.shared.lock().filter.map(|_| "http://filter.example".to_owned());
+        Settings { listeners_max: 20_000, filter, ..Settings::default() }
     }
 
     fn is_leader(&self) -> bool {
@@ -283,7 +292,12 @@ impl Node for TestNode {
     }
 
     async fn post(&self, _: &str, _: Vec<u8>) -> Result<(u16, Vec<u8>), String> {
-        Err("there is no filter".into())
+        let answer = self.world.shared.lock().filter;
+        match answer.unwrap() {
+            (0, cause) => Err(cause.into()),
+            (1, _) => std::future::pending().await,
+            (status, body) => Ok((status, body.into())),
+        }
     }
 
     fn lot_closed(&self, _: &StreamName, entry: &str) {

@@ -1,11 +1,12 @@
 //! A sale on origins and relays: who is told what, also when nodes fail.
 
+use headwater_sale::catalogue::Listing;
+use headwater_sale::testing::{bid, listing, terms};
+use headwater_sale::{Command, Identity, LotCommand, Source};
+
 use super::*;
-use crate::catalogue::Listing;
 use crate::export::{Edition, send_log};
 use crate::hub::{Clerk, Listener, Query, Visitor};
-use crate::rules::sale::tests::{ROOM, bid, listing, terms};
-use crate::rules::sale::{Command, Identity, LotCommand, Source};
 use crate::rules::{Operation, Receipt};
 
 /// Amounts that the bidding never reaches.
@@ -43,11 +44,11 @@ pub(super) async fn send(
 ) -> Value {
     let message =
         json!({ "kind": kind, "id": format!("{lot}-{amount}"), "lot": lot, "amount": amount });
-    world.hub(node).handle_as(&visitor(paddle), &message.to_string(), None).await
+    world.hub(node).intake.handle(&visitor(paddle), &message.to_string(), None).await.to_json()
 }
 
 pub(super) fn listen(world: &World, node: u64, paddle: &str) -> Listener {
-    world.hub(node).listen_for(&visitor(paddle), None).unwrap()
+    Listener::for_visitor(&world.hub(node), &visitor(paddle), None).unwrap()
 }
 
 /// All that comes until two seconds pass without a message.
@@ -126,20 +127,17 @@ async fn an_uninvolved_relay_gets_no_secret_by_any_call() {
     send(&world, RELAY + 1, "bob", ("bid", "1", 200)).await;
     let mut all = json!(heard(&mut bob).await).to_string().into_bytes();
     let log = world.export(RELAY + 1, ROOM).await.unwrap();
-    let private = world.hub(RELAY).with_private(&name(ROOM), &log, b"clerk").await.unwrap();
+    let private = world.hub(RELAY).queries.with_private(&name(ROOM), &log, b"clerk").await.unwrap();
     let sealed = chain_members(&private, "encrypted");
 
     let ask_as_bob = |query| Call::Sale { room: name(ROOM), query, proof: b"bob".to_vec() };
-    let interest = crate::hub::following::interest_in(&world.hub(RELAY).open(&name(ROOM)).unwrap());
+    let interest = world.hub(RELAY).feeds.rooms.open(&name(ROOM)).unwrap().interest();
     let calls = [
         Call::Describe(name(ROOM)),
         Call::ReadLog { room: ROOM.into(), offset: 0 },
         Call::ReadCopy { room: ROOM.into(), offset: 0 },
         Call::Introduction(name(ROOM)),
-        Call::Follow(vec![crate::hub::children::Interest {
-            after: Default::default(),
-            ..interest
-        }]),
+        Call::Follow(vec![crate::hub::feeds::Interest { after: Default::default(), ..interest }]),
         Call::List { after: String::new(), limit: 10 },
         Call::Keys,
         ask_as_bob(Query::Terms),
@@ -155,7 +153,8 @@ async fn an_uninvolved_relay_gets_no_secret_by_any_call() {
     }
     let (paddle, identity) = (Some("ann".into()), Identity::default());
     let confide = Query::Confide { paddle, as_clerk: true, seq: 0, identity };
-    let confided: Value = world.hub(RELAY).query(&name(ROOM), &confide, b"bob").await.unwrap();
+    let confided: Value =
+        world.hub(RELAY).queries.ask(&name(ROOM), &confide, b"bob").await.unwrap();
     assert_eq!([&confided["keys"], &confided["standings"]], [&json!([]); 2]);
     for secret in [RESERVE, MAXIMUM].map(|amount| amount.to_string()) {
         assert!(String::from_utf8_lossy(&private).contains(&secret));
@@ -215,7 +214,7 @@ async fn a_repeat_acts_once_and_gets_the_same_signed_receipt_also_after_a_restar
     }
     assert_eq!(keyed(3).list(&[listing("2")], false).await.unwrap().receipt, listed);
     assert!(keyed(3).list(&[listing("3")], false).await.unwrap().receipt.outcome.is_err());
-    let keys = serde_json::from_str(&world.hub(RELAY).key_set().await.unwrap()).ok();
+    let keys = serde_json::from_str(&world.hub(RELAY).decisions.key_set().await.unwrap()).ok();
     let audit = crate::verify::Audit { receipts: vec![first], keys, allows_withheld: false };
     audit.run(&world.export(RELAY, ROOM).await.unwrap()[..]).unwrap();
 }
@@ -254,9 +253,12 @@ async fn while_no_token_can_be_checked_a_relay_gets_no_secret_and_then_all_it_la
 async fn a_relay_without_an_origin_has_no_keys_to_give() {
     let world = begin(vec![listing("1")]).await;
     world.shared.lock().silent.extend([1, 2, 3]);
-    assert_eq!(world.hub(RELAY).key_set().await.unwrap_err(), "no answer");
+    assert_eq!(world.hub(RELAY).decisions.key_set().await.unwrap_err().to_string(), "no answer");
     world.shared.lock().silent.clear();
-    assert_eq!(world.hub(RELAY).key_set().await, world.hub(2).key_set().await);
+    assert_eq!(
+        world.hub(RELAY).decisions.key_set().await.unwrap(),
+        world.hub(2).decisions.key_set().await.unwrap()
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -298,13 +300,13 @@ async fn a_listeners_limit_binds_the_clerk_and_is_logged_once_also_after_an_outa
     let identity = Identity { limit: Some(200), ..Identity::default() };
     let ann = Visitor { identity, ..visitor("ann") };
     heard(&mut listen(&world, RELAY, "bob")).await;
-    let mut first = world.hub(RELAY).listen_for(&ann, None).unwrap();
+    let mut first = Listener::for_visitor(&world.hub(RELAY), &ann, None).unwrap();
     world.shared.lock().uncommitted = Some(Vec::new());
     heard(&mut first).await;
     pass(10.0).await;
     world.shared.lock().uncommitted = None;
     pass(10.0).await;
-    heard(&mut world.hub(2).listen_for(&ann, None).unwrap()).await;
+    heard(&mut Listener::for_visitor(&world.hub(2), &ann, None).unwrap()).await;
 
     let commission = Command::Bid(bid("1", "ann", Source::Max, 300));
     let outcome = clerk(&world, 1).command(commission).await.unwrap().receipt.outcome;
@@ -325,7 +327,8 @@ async fn an_account_that_has_lost_its_paddle_is_told_so_and_nothing_else() {
         ..visitor("12")
     };
     let (ann, nina) = (account("ann", Some(1)), account("nina", Some(2)));
-    let connect = |visitor: &Visitor| world.hub(RELAY).listen_for(visitor, None).unwrap();
+    let connect =
+        |visitor: &Visitor| Listener::for_visitor(&world.hub(RELAY), visitor, None).unwrap();
     let mut left_open = connect(&ann);
     heard(&mut left_open).await;
     clerk(&world, 1).command(Command::Bid(bid("1", "12", Source::Max, 200))).await.unwrap();
@@ -333,7 +336,7 @@ async fn an_account_that_has_lost_its_paddle_is_told_so_and_nothing_else() {
     let mut ninas = connect(&nina);
     assert_eq!(of_kind(&heard(&mut ninas).await, "standing", &["max"]), json!([[200]]));
     let maximum = json!({ "kind": "max-bid", "id": 1, "lot": "2", "amount": 300 }).to_string();
-    world.hub(2).handle_as(&nina, &maximum, None).await;
+    world.hub(2).intake.handle(&nina, &maximum, None).await.to_json();
     assert_eq!(of_kind(&heard(&mut ninas).await, "standing", &["max"]), json!([[300]]));
 
     let under_ninas_name = Visitor { identity: nina.identity.clone(), ..ann.clone() };

@@ -1,10 +1,11 @@
 //! One sale after another in a room, on origins and relays.
 
+use headwater_sale::testing::listing;
+use headwater_sale::{Command, Identity, LotCommand, NextSale};
+
 use super::sales::{begin, clerk, heard, listen, of_kind, on_lot, send, visitor};
 use super::*;
-use crate::hub::{Query, Visitor};
-use crate::rules::sale::tests::{ROOM, listing};
-use crate::rules::sale::{Command, Identity, LotCommand, NextSale};
+use crate::hub::{Listener, Query, Visitor};
 
 async fn sell_lot_1(world: &World, paddle: &str, amount: u64) {
     on_lot(world, "1", LotCommand::Open).await;
@@ -23,7 +24,9 @@ async fn begin_next(world: &World) {
 async fn listeners_get_nothing_of_an_earlier_sale_and_those_who_stay_are_registered_again() {
     let world = begin(vec![listing("1")]).await;
     let identity = Identity { name: Some("Cy".into()), ..Identity::default() };
-    let mut cy = world.hub(RELAY).listen_for(&Visitor { identity, ..visitor("cy") }, None).unwrap();
+    let mut cy =
+        Listener::for_visitor(&world.hub(RELAY), &Visitor { identity, ..visitor("cy") }, None)
+            .unwrap();
     heard(&mut cy).await;
     sell_lot_1(&world, "ann", 200).await;
     begin_next(&world).await;

@@ -2,19 +2,19 @@
 
 use std::collections::BTreeSet;
 
+use headwater_sale::catalogue::{Changes, Listing};
+use headwater_sale::testing::{bid, listing, terms};
+use headwater_sale::{
+    Command, FLOOR, Identity, LotCommand, NextSale, Particulars, PremiumBand, Source, Terms,
+};
 use serde_json::json;
 
 use super::script::Script;
-use crate::catalogue::{Changes, Listing};
-use crate::host::Replay;
 use crate::hub::tests::sales::visitor;
-use crate::hub::tests::{RELAY, name};
+use crate::hub::tests::{RELAY, ROOM, name};
 use crate::hub::{Call, Query, Visitor};
-use crate::rules::sale::tests::{ROOM, bid, listing, terms};
-use crate::rules::sale::{
-    Command, FLOOR, Identity, LotCommand, NextSale, Particulars, PremiumBand, Source, Terms,
-};
-use crate::rules::{Action, LotTerms, Note, Operation, Product, Request};
+use crate::message::InstantReplay;
+use crate::rules::{Action, LotTerms, Note, Operation, Product, SaleRequest};
 
 pub(super) async fn play(script: &mut Script) {
     plain_lots(script).await;
@@ -71,7 +71,11 @@ async fn chat(script: &mut Script) {
     let hub = script.world.hub(RELAY);
     let cursor = chat["message"].as_str().unwrap().parse().unwrap();
     hub.delete(&name(ROOM), cursor).await.unwrap();
-    hub.replay(&name(ROOM), Replay { from: 1, to: 2, angle: None, rate: 1.0 }).await.unwrap();
+    hub.feeds
+        .posts
+        .replay(&name(ROOM), InstantReplay { from: 1, to: 2, angle: None, rate: 1.0 })
+        .await
+        .unwrap();
     script.hear().await;
 }
 
@@ -89,9 +93,9 @@ async fn catalogue(script: &mut Script) {
         ..listing("1")
     };
     let lots = vec![described, listing("2"), listing("3")];
-    script.request(Request::Upload { upload: "u".into(), offset: 0, lots }).await;
+    script.request(SaleRequest::Upload { upload: "u".into(), offset: 0, lots }).await;
     script.note_snapshot();
-    let list = Request::ListUpload { upload: "u".into(), count: 3, digest: 7, updates: false };
+    let list = SaleRequest::ListUpload { upload: "u".into(), count: 3, digest: 7, updates: false };
     script.request(list).await;
     let particulars = Particulars { name: Some("Dee".into()), bid_limit: Some(900) };
     script.command(Command::Enter { paddle: "40".into(), particulars }).await;

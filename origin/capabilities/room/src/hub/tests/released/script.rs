@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
+use headwater_sale::{Command, LotCommand};
 use serde_json::Value;
 
 use crate::entry::Hash;
 use crate::hub::tests::sales::{listen, visitor};
-use crate::hub::tests::{RELAY, World, name, pass};
+use crate::hub::tests::{RELAY, ROOM, World, name, pass};
 use crate::hub::{Call, Listener, Query, Visitor};
-use crate::rules::sale::tests::ROOM;
-use crate::rules::sale::{Command, LotCommand};
-use crate::rules::{Action, Batch, Note, Operation, Request, SaleAction};
+use crate::rules::{Action, Batch, Note, Operation, SaleAction, SaleRequest};
 use crate::secret::Secret;
 
 pub(super) struct Script {
@@ -67,14 +66,14 @@ impl Script {
         self.commit(action, Some(Vec::new())).await;
     }
 
-    pub(super) async fn request(&mut self, request: Request) {
+    pub(super) async fn request(&mut self, request: SaleRequest) {
         let clerk = Some("Cleo".to_owned());
         let action = SaleAction { clerk, request, secret: Some(Secret::default()) };
         self.perform(Action::Sale(Box::new(action))).await;
     }
 
     pub(super) async fn command(&mut self, command: Command) {
-        self.request(Request::Command(command)).await;
+        self.request(SaleRequest::Command(command)).await;
     }
 
     pub(super) async fn on_lot(&mut self, lot: &str, command: LotCommand) {
@@ -86,7 +85,13 @@ impl Script {
     }
 
     pub(super) async fn send_as(&mut self, visitor: &Visitor, message: Value) -> Value {
-        let answer = self.world.hub(RELAY).handle_as(visitor, &message.to_string(), None).await;
+        let answer = self
+            .world
+            .hub(RELAY)
+            .intake
+            .handle(visitor, &message.to_string(), None)
+            .await
+            .to_json();
         self.messages.push(answer.to_string());
         self.hear().await;
         answer

@@ -1,0 +1,140 @@
+//! A sale's files: catalogues as spreadsheets and programs write them, and the results.
+
+mod amount;
+mod changes;
+mod column;
+mod currency;
+mod encoding;
+mod findings;
+mod header;
+mod json;
+mod results;
+mod rows;
+mod spreadsheet;
+#[cfg(test)]
+mod tests;
+mod text;
+mod times;
+
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+pub use self::changes::Changes;
+pub use self::currency::decimals;
+pub use self::json::read_json;
+pub use self::results::{Dialect, ResultRow, write_results};
+pub use self::spreadsheet::read_csv;
+pub use self::text::is_printable;
+pub use self::times::UtcOffset;
+
+/// Maximum number of lots in a catalogue.
+pub const LOTS_MAX: usize = 5_000;
+
+/// A lot as the catalogue describes it.
+// Postcard encodes it too, so no field may be skipped or flattened.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Listing {
+    /// The lot's name in the sale, such as `10A`: up to 64 characters, without `/`.
+    pub lot: String,
+    /// Up to 500 characters.
+    pub title: String,
+    /// Up to 4,000 characters, with line breaks.
+    pub description: Option<String>,
+    /// The photo: an HTTP(S) URL, or a path that begins with `/`.
+    pub image: Option<String>,
+    /// Low estimate, in minor units of the sale's currency.
+    pub estimate_low: Option<u64>,
+    /// High estimate, in minor units.
+    pub estimate_high: Option<u64>,
+    /// Lowest first bid, in minor units.
+    pub start: Option<u64>,
+    /// Lowest price at which the lot sells, in minor units. Only clerks see it.
+    pub reserve: Option<u64>,
+    /// When the lot opens by itself, in milliseconds since 1970.
+    pub opens_at: Option<u64>,
+    /// When the lot closes by itself, in milliseconds since 1970.
+    pub closes_at: Option<u64>,
+}
+
+impl Listing {
+    /// Checks that the estimates and the times are in order.
+    pub fn check(&self) -> Result<(), Mistake> {
+        if self.estimate_low.zip(self.estimate_high).is_some_and(|(low, high)| low > high) {
+            let detail = "is above estimate_high: correct one of them";
+            return Err(Mistake::in_column("estimate_low", detail));
+        }
+        if self.opens_at.zip(self.closes_at).is_some_and(|(opens, closes)| opens >= closes) {
+            let detail = "is not after opens_at: correct one of them";
+            return Err(Mistake::in_column("closes_at", detail));
+        }
+        Ok(())
+    }
+}
+
+/// The lots of a file without mistakes.
+#[derive(Debug)]
+pub struct Catalogue {
+    /// Each lot with its row as the spreadsheet numbers it; for JSON, its position from 1.
+    pub rows: Vec<(usize, Listing)>,
+    /// What the clerk may not have meant. None shows a reserve.
+    pub warnings: Vec<String>,
+}
+
+/// What is wrong in a catalogue or a change, and where.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Mistake {
+    pub row: Option<usize>,
+    pub column: Option<String>,
+    /// The cause and the remedy. It may quote a reserve, so it is for the clerk, not for a log.
+    pub detail: String,
+}
+
+impl Mistake {
+    fn in_file(detail: impl Into<String>) -> Self {
+        Self { row: None, column: None, detail: detail.into() }
+    }
+
+    fn in_row(row: usize, detail: impl Into<String>) -> Self {
+        Self::in_file(detail).at(row)
+    }
+
+    fn in_column(column: &str, detail: impl Into<String>) -> Self {
+        Self { column: Some(column.to_owned()), ..Self::in_file(detail) }
+    }
+
+    /// `problem` goes on from the value, as in "is too long: …".
+    fn in_cell(column: &str, value: &str, problem: &dyn fmt::Display) -> Self {
+        match value.trim() {
+            "" => Self::in_column(column, problem.to_string()),
+            value => Self::in_column(column, format!("{} {problem}", text::quoted(value))),
+        }
+    }
+
+    fn at(self, row: usize) -> Self {
+        Self { row: Some(row), ..self }
+    }
+}
+
+impl fmt::Display for Mistake {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (self.row, &self.column) {
+            (Some(row), Some(column)) => write!(formatter, "row {row}, {column}: ")?,
+            (Some(row), None) => write!(formatter, "row {row}: ")?,
+            (None, Some(column)) => write!(formatter, "{column}: ")?,
+            (None, None) => {}
+        }
+        formatter.write_str(&self.detail)
+    }
+}
+
+impl std::error::Error for Mistake {}
+
+/// What a CSV file does not say about itself.
+pub struct Reading<'a> {
+    /// The sale's currency, as an ISO 4217 code.
+    pub currency: &'a str,
+    /// The zone of times that name none. Without it, they are mistakes.
+    pub utc_offset: Option<UtcOffset>,
+}

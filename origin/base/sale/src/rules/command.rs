@@ -1,0 +1,143 @@
+//! What bidders, clerks and the clock ask of a sale.
+//!
+//! The Raft log stores variants and fields by position. So add variants only at the end, and no field.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{NextSale, Terms};
+use crate::catalogue::{Changes, Listing};
+
+/// Stands for a bidder on the floor whose paddle the clerk has not named.
+pub const FLOOR: &str = "floor";
+
+/// Where a bid comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "BidSource")]
+#[serde(rename_all = "lowercase")]
+pub enum Source {
+    Online,
+    Floor,
+    Phone,
+    /// The house bids it for a maximum.
+    Max,
+}
+
+impl Source {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Online => "online",
+            Self::Floor => "floor",
+            Self::Phone => "phone",
+            Self::Max => "max",
+        }
+    }
+}
+
+/// What a bidder's token says besides the paddle. Only clerks see it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Identity {
+    /// The token's `sub`, unless that is the paddle.
+    pub subject: Option<String>,
+    pub name: Option<String>,
+    pub limit: Option<u64>,
+    /// The token's `iat`. One without it is older than one with it.
+    pub issued: Option<u64>,
+}
+
+impl Identity {
+    pub fn says_the_same_as(&self, other: &Self) -> bool {
+        (&self.subject, &self.name, self.limit) == (&other.subject, &other.name, other.limit)
+    }
+}
+
+/// A bidder's name and limit.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Particulars {
+    pub name: Option<String>,
+    /// In minor units.
+    pub bid_limit: Option<u64>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Bid {
+    pub id: String,
+    pub lot: String,
+    pub paddle: String,
+    /// `None` is the lot's minimum.
+    pub amount: Option<u64>,
+    /// [`Source::Max`] leaves a maximum.
+    pub source: Source,
+    pub shown: Option<u64>,
+    /// The currency that the bidder means.
+    pub currency: Option<String>,
+    /// `None` keeps what is known of the paddle.
+    pub identity: Option<Identity>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Command {
+    Terms(Terms),
+    /// With `updates`, a waiting lot of the same name is replaced.
+    List {
+        lots: Vec<Listing>,
+        updates: bool,
+    },
+    /// What a token says of its bidder.
+    Register {
+        paddle: String,
+        identity: Identity,
+    },
+    Bid(Bid),
+    Lot(String, LotCommand),
+    /// One lot of a `List`, as its entry has it.
+    ListAt(Listing, usize),
+    /// What a clerk says of a bidder.
+    Enter {
+        paddle: String,
+        particulars: Particulars,
+    },
+    Next(NextSale),
+}
+
+impl Command {
+    /// The paddle that it names, if a clerk sends it.
+    pub(super) fn typed_paddle(&mut self) -> Option<&mut String> {
+        match self {
+            Self::Bid(Bid { paddle, .. }) | Self::Enter { paddle, .. } => Some(paddle),
+            Self::Lot(
+                _,
+                LotCommand::Close { buyer, .. } | LotCommand::Edit(Changes { buyer, .. }),
+            ) => buyer.as_mut(),
+            _ => None,
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LotCommand {
+    Edit(Changes),
+    Open,
+    Ask(u64),
+    Warn,
+    /// `seen` is the leading bid as the clerk knows it.
+    Close {
+        seen: Option<u64>,
+        buyer: Option<String>,
+    },
+    /// `seen` is checked if it is given; 0 stands for no bid.
+    Pass {
+        seen: Option<u64>,
+    },
+    Reopen,
+    Withdraw,
+    Retract(u64),
+    /// Its `opens_at` has come.
+    Start,
+    /// Its `closes_at` has come.
+    End,
+    /// An outage moves its end.
+    Extend(u64),
+    /// A restored cluster takes its end away.
+    Suspend,
+}

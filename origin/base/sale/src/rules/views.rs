@@ -1,0 +1,279 @@
+//! What everybody, one bidder and the clerks each see of a sale.
+
+use std::cmp::Reverse;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{Band, LotOutcome, Sale, SaleLot, Source, Terms};
+use crate::LotState;
+use crate::catalogue::{Listing, decimals};
+
+const BOOK_MAXIMUMS_MAX: usize = 50;
+const BOOK_BIDS_MAX: usize = 20;
+
+/// A sale's terms. Amounts are in minor units.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Sale")]
+pub struct SaleView {
+    #[schemars(extend("const" = "sale"))]
+    kind: String,
+    /// Its number in the room, from 1.
+    pub sale: u32,
+    title: Option<String>,
+    pub currency: String,
+    /// The digits of its minor unit.
+    decimals: u32,
+    increments: Vec<Band>,
+    /// Milliseconds that a late bid on a timed lot leaves for an answer.
+    extend_by: u64,
+    premium: Vec<PremiumView>,
+    /// The lot that is being sold, or was last.
+    pub current: Option<String>,
+    /// The number of lots.
+    lots: usize,
+    /// Changes when lots are imported or the terms are set.
+    catalogue: u64,
+    /// When the room got its first terms. Earlier receipts are not a sale's.
+    began_at: u64,
+    /// Entries before this one are not this sale's.
+    first_seq: u64,
+}
+
+/// The buyer's premium on the part of a hammer price from this amount on.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Premium")]
+struct PremiumView {
+    from: u64,
+    #[schemars(with = "f64")]
+    percent: Value,
+}
+
+/// A lot of a sale. Amounts are in minor units, and times in milliseconds since 1970.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "SaleLot")]
+pub struct SaleLotView {
+    #[schemars(extend("const" = "lot"))]
+    kind: String,
+    /// The number of its sale.
+    sale: u32,
+    pub lot: String,
+    pub title: String,
+    description: Option<String>,
+    image: Option<String>,
+    estimate_low: Option<u64>,
+    pub estimate_high: Option<u64>,
+    pub currency: String,
+    pub state: LotState,
+    pub outcome: Option<LotOutcome>,
+    pub opens_at: Option<u64>,
+    pub closes_at: Option<u64>,
+    extend_by: u64,
+    pub start: u64,
+    /// The highest standing bid, or else `start`.
+    pub price: u64,
+    /// A paddle, or `floor`. Null without bids, and once the lot has closed unsold.
+    pub leader: Option<String>,
+    /// Of the leader's bid.
+    pub source: Option<Source>,
+    /// The `seq` of the highest standing bid.
+    pub bid: Option<u64>,
+    /// The number of standing bids.
+    pub bids: u64,
+    /// The least next bid.
+    pub minimum: u64,
+    /// The table's step above `minimum`.
+    increment: u64,
+    /// Also true without a reserve.
+    pub reserve_met: bool,
+    /// The clerk has given fair warning.
+    pub warning: bool,
+    /// The buyer's premium on a sold lot, by the terms at its hammer.
+    pub premium: Option<u64>,
+    /// Of two versions of a lot, the one with the higher number is newer.
+    pub revision: u64,
+    #[serde(flatten)]
+    pub book: Option<Book>,
+}
+
+/// What only clerks get of a lot.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Book {
+    /// For clerks, as are the members below.
+    reserve: Option<u64>,
+    /// The leader's.
+    pub name: Option<String>,
+    /// The strongest 50.
+    maximums: Vec<MaximumView>,
+    /// The newest 20 standing bids.
+    history: Vec<BidView>,
+    /// The leader is past its limit, which a correction or a lower limit can bring about.
+    over_limit: bool,
+    /// The recording from its opening to the hammer.
+    pub clip: Option<String>,
+    /// It has been open.
+    pub was_offered: bool,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Maximum")]
+struct MaximumView {
+    seq: u64,
+    subject: String,
+    name: Option<String>,
+    amount: u64,
+    /// The house has bid for it, so it can be retracted only with those bids.
+    has_bid: bool,
+    /// A retraction of the leading bid removes it too.
+    goes_with_bid: bool,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "StandingBid")]
+struct BidView {
+    seq: u64,
+    subject: String,
+    amount: u64,
+    source: Source,
+}
+
+/// What one bidder alone is told about a lot.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Standing {
+    sale: u32,
+    pub lot: String,
+    pub leading: bool,
+    pub max: Option<u64>,
+    pub won: bool,
+}
+
+impl SaleLotView {
+    pub fn is_waiting(&self) -> bool {
+        self.state == LotState::Waiting
+    }
+
+    pub fn has_maximums(&self) -> bool {
+        self.book.as_ref().is_some_and(|book| !book.maximums.is_empty())
+    }
+
+    /// What a catalogue would have to say for this lot.
+    pub fn listing(&self) -> Listing {
+        Listing {
+            lot: self.lot.clone(),
+            title: self.title.clone(),
+            description: self.description.clone(),
+            image: self.image.clone(),
+            estimate_low: self.estimate_low,
+            estimate_high: self.estimate_high,
+            start: Some(self.start),
+            reserve: self.book.as_ref().and_then(|book| book.reserve),
+            opens_at: self.opens_at,
+            closes_at: self.closes_at,
+        }
+    }
+}
+
+impl SaleLot {
+    pub fn view(&self, terms: &Terms) -> SaleLotView {
+        let listing = self.listing.clone();
+        let prices = self.prices(terms);
+        let highest = self.bidding.leading();
+        let minimum = self.bidding.minimum(prices);
+        SaleLotView {
+            kind: "lot".to_owned(),
+            sale: self.sale,
+            lot: listing.lot,
+            title: listing.title,
+            description: listing.description,
+            image: listing.image,
+            estimate_low: listing.estimate_low,
+            estimate_high: listing.estimate_high,
+            currency: terms.currency.clone(),
+            state: self.state(),
+            outcome: self.outcome,
+            opens_at: listing.opens_at,
+            closes_at: listing.closes_at,
+            extend_by: terms.extend_by_ms,
+            start: prices.start,
+            price: highest.map_or(prices.start, |bid| bid.amount),
+            leader: self.leader().map(str::to_owned),
+            source: self.winning_bid().map(|bid| bid.source),
+            bid: highest.map(|bid| bid.seq),
+            bids: self.bidding.count,
+            minimum,
+            increment: prices.table.next_above(minimum).saturating_sub(minimum),
+            reserve_met: self.is_reserve_met(),
+            warning: self.warning,
+            premium: self.premium,
+            revision: self.revision,
+            book: None,
+        }
+    }
+
+    pub fn standing_of(&self, paddle: &str) -> Standing {
+        let leading = self.leader() == Some(paddle);
+        let max = self.bidding.maximum_of(paddle).map(|maximum| maximum.amount);
+        let won = leading && self.outcome.is_some();
+        Standing { sale: self.sale, lot: self.listing.lot.clone(), leading, max, won }
+    }
+}
+
+impl Sale {
+    pub fn view(&self) -> SaleView {
+        let Terms { title, currency, increments, extend_by_ms, premium } = self.terms.clone();
+        let premium = premium.iter();
+        let premium = premium.map(|band| PremiumView { from: band.from, percent: band.percent() });
+        SaleView {
+            kind: "sale".to_owned(),
+            sale: self.number(),
+            title,
+            decimals: decimals(&currency),
+            currency,
+            increments: increments.0,
+            extend_by: extend_by_ms,
+            premium: premium.collect(),
+            current: self.current.clone(),
+            lots: self.lots.len(),
+            catalogue: self.catalogue,
+            began_at: self.began_at.unwrap_or(0),
+            first_seq: self.first_seq,
+        }
+    }
+
+    /// A lot with its secrets.
+    pub fn view_for_clerk(&self, lot: &SaleLot) -> SaleLotView {
+        let name_of = |paddle: &str| self.bidders.get(paddle)?.name().cloned();
+        let mut maximums: Vec<_> = lot.bidding.maximums().collect();
+        maximums.sort_unstable_by_key(|(_, maximum)| Reverse(maximum.strength()));
+        let maximums = maximums.into_iter().map(|(paddle, maximum)| MaximumView {
+            seq: maximum.seq,
+            subject: paddle.clone(),
+            name: name_of(paddle),
+            amount: maximum.amount,
+            has_bid: maximum.first_bid.is_some(),
+            goes_with_bid: lot.bidding.maximum_of_last_round() == Some(maximum.seq),
+        });
+        let history = lot.bidding.history().map(|bid| BidView {
+            seq: bid.seq,
+            subject: bid.paddle.clone(),
+            amount: bid.amount,
+            source: bid.source,
+        });
+        let book = Book {
+            reserve: lot.listing.reserve,
+            name: lot.leader().and_then(name_of),
+            maximums: maximums.take(BOOK_MAXIMUMS_MAX).collect(),
+            history: history.take(BOOK_BIDS_MAX).collect(),
+            over_limit: lot.leader().is_some_and(|leader| self.is_over_limit(leader)),
+            clip: None,
+            was_offered: lot.has_opened,
+        };
+        SaleLotView { book: Some(book), ..lot.view(&self.terms) }
+    }
+
+    pub fn standings_of(&self, paddle: &str) -> Vec<Standing> {
+        let names = self.bidders.get(paddle).into_iter().flat_map(|bidder| &bidder.lots);
+        names.filter_map(|name| self.lots.get(name)).map(|lot| lot.standing_of(paddle)).collect()
+    }
+}

@@ -1,0 +1,192 @@
+//! On an origin: commits operations and notes, unless their entries could not be kept.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use headwater_media::StreamName;
+use headwater_sale::Command;
+
+use super::{Decided, commit_admitted, older};
+use crate::Replica;
+use crate::hub::logs::Health;
+use crate::hub::{Failure, Node, count_refusal};
+use crate::message::Refused;
+use crate::replica::{Defect, Supplement};
+use crate::rules::{Action, Applied, Batch, Note, Operation, SaleRequest};
+use crate::secret::Secret;
+use crate::signature::{Signed, Signer};
+
+const CATCH_UP_INTERVAL: Duration = Duration::from_millis(100);
+
+/// An origin's way into the replicated state.
+pub(crate) struct Committer {
+    pub(crate) node: Arc<dyn Node>,
+    pub(crate) replica: Arc<Replica>,
+    pub(crate) health: Health,
+    has_caught_up: AtomicBool,
+    signer: OnceLock<Option<Signer>>,
+}
+
+/// A committed batch.
+pub(crate) struct Committed {
+    pub(crate) receipts: Vec<Signed>,
+    /// The time that it got; `None` if it went without its notes.
+    pub(crate) time: Option<u64>,
+}
+
+impl Committer {
+    pub(crate) fn new(node: &Arc<dyn Node>, replica: &Arc<Replica>) -> Self {
+        Self {
+            node: Arc::clone(node),
+            replica: Arc::clone(replica),
+            health: Health::new(node, replica),
+            has_caught_up: AtomicBool::new(false),
+            signer: OnceLock::new(),
+        }
+    }
+
+    /// Waits until the replica has all that was committed.
+    pub(crate) async fn catch_up(&self) -> Result<(), Failure> {
+        self.node.catch_up().await.map_err(Failure::Node)
+    }
+
+    /// Whether the replica has been up to date since this node started.
+    pub(crate) fn has_caught_up(&self) -> bool {
+        self.has_caught_up.load(Ordering::Relaxed)
+    }
+
+    pub(crate) async fn catch_up_once(&self) {
+        while self.node.catch_up().await.is_err() {
+            tokio::time::sleep(CATCH_UP_INTERVAL).await;
+        }
+        self.has_caught_up.store(true, Ordering::Relaxed);
+    }
+
+    fn signer(&self) -> Option<&Signer> {
+        self.signer.get_or_init(|| Signer::new(&self.node.receipt_seed()?)).as_ref()
+    }
+
+    pub(crate) fn key_set(&self) -> Result<String, Failure> {
+        Ok(self.signer().ok_or(Failure::NoKey)?.key_set().to_string())
+    }
+
+    pub(super) fn sign(&self, room: &str, signed: &mut Signed) {
+        if let Ok((seq, hash)) = signed.receipt.outcome
+            && let Some(signer) = self.signer()
+        {
+            signed.signature = Some(signer.sign(room, seq, hash));
+        }
+    }
+
+    /// Commits what it can of a batch. The receipts are not signed yet.
+    pub(super) async fn decide(&self, batch: Vec<Operation>) -> Result<Vec<Decided>, Failure> {
+        let has_sale_action = batch.iter().any(|operation| operation.action.of_sale().is_some());
+        let has_older_origins = has_sale_action && !self.may_use_notes().await;
+        let prepare = if has_older_origins { older::for_origins } else { with_secret };
+        let batch = self.admit(batch).into_iter().map(|admitted| prepare(admitted?)).collect();
+        let commit = |admitted| async { Ok(self.commit(admitted, Vec::new()).await?.receipts) };
+        commit_admitted(batch, commit).await
+    }
+
+    /// For a relay, which has no key.
+    pub(crate) async fn decide_and_sign(
+        &self,
+        batch: Vec<Operation>,
+    ) -> Result<Vec<Decided>, Failure> {
+        let rooms: Vec<_> = batch.iter().map(|operation| operation.room.clone()).collect();
+        let mut all = self.decide(batch).await?;
+        for (room, decided) in rooms.iter().zip(&mut all) {
+            if let Ok(signed) = decided {
+                self.sign(room, signed);
+            }
+        }
+        Ok(all)
+    }
+
+    /// Refuses the operations that cannot be taken now. Closings always can: they are few, and a room
+    /// must be closed before it is deleted.
+    fn admit(&self, batch: Vec<Operation>) -> Vec<Result<Operation, Refused>> {
+        let is_backlogged = self.health.is_backlogged() || self.health.is_cluster_backlogged();
+        let state = self.replica.state();
+        let admit = |operation: Operation| {
+            if operation.action.is_closing() {
+                return Ok(operation);
+            }
+            if let Some(Defect::Lost(..)) = state.logs.defects.get(&operation.room) {
+                return Err(Refused::unavailable(Failure::LogLost));
+            }
+            if is_backlogged {
+                count_refusal("unwritten");
+                return Err(Refused::unavailable(Failure::Backlogged));
+            }
+            Ok(operation)
+        };
+        batch.into_iter().map(admit).collect()
+    }
+
+    /// Commits a batch. Its notes are left out while some origin may not know them.
+    pub(crate) async fn commit(
+        &self,
+        operations: Vec<Operation>,
+        mut notes: Vec<Note>,
+    ) -> Result<Committed, Failure> {
+        let has_notes = self.may_use_notes().await;
+        // First, so that it covers the closings of this very batch.
+        notes.splice(..0, self.registration());
+        let batch = Batch { operations, notes: has_notes.then_some(notes) };
+        let answer = self.node.commit(batch.encode()?).await.map_err(Failure::Node)?;
+        let (applied, rest) = postcard::take_from_bytes::<Applied>(&answer)?;
+        metrics::counter!("headwater_room_batches_total").increment(1);
+        if !has_notes || self.node.closing_receivers().is_none() {
+            self.report_once(&applied.closed);
+        }
+        let mut receipts: Vec<_> = applied.receipts.into_iter().map(Signed::bare).collect();
+        if !has_notes {
+            return Ok(Committed { receipts, time: None });
+        }
+        let Supplement { time, privates } = postcard::from_bytes(rest)?;
+        for (signed, private) in receipts.iter_mut().zip(privates) {
+            signed.private = private;
+        }
+        Ok(Committed { receipts, time: Some(time) })
+    }
+
+    /// Reports closings, each with its room, where nothing sends them again from the log.
+    fn report_once(&self, closed: &[(String, String)]) {
+        for (room, entry) in closed {
+            if let Ok(room) = StreamName::parse(room) {
+                self.node.lot_closed(&room, entry);
+            }
+        }
+    }
+
+    pub(crate) async fn may_use_notes(&self) -> bool {
+        let has_used_them = self.replica.rooms().extension().is_some();
+        has_used_them || self.node.all_origins_are_current().await
+    }
+
+    /// The note that registers this origin's receivers, if the state has others for it.
+    pub(crate) fn registration(&self) -> Option<Note> {
+        let ids = self.node.closing_receivers().filter(|_| self.has_caught_up())?;
+        let origin = self.node.id();
+        let registered = self.replica.rooms().receivers().map(|receivers| receivers.of(origin));
+        (ids != registered.unwrap_or_default()).then(|| Note::Receivers {
+            origin,
+            ids,
+            members: self.node.members(),
+        })
+    }
+}
+
+/// Gives a sale's terms the secret for their room, which no relay may choose or see.
+fn with_secret(mut operation: Operation) -> Result<Operation, Refused> {
+    if let Action::Sale(action) = &mut operation.action {
+        action.secret = None;
+        if let SaleRequest::Command(Command::Terms(_)) = action.request {
+            let secret = Secret::random().ok_or(Failure::NoRandomNumbers);
+            action.secret = Some(secret.map_err(Refused::unavailable)?);
+        }
+    }
+    Ok(operation)
+}

@@ -1,0 +1,127 @@
+//! Has operations decided by the cluster: bids, votes and the operator's changes.
+
+mod committer;
+pub(super) mod older;
+pub(super) mod timekeeper;
+
+use std::sync::Arc;
+
+use headwater_media::StreamName;
+use tokio::sync::{Mutex, MutexGuard};
+
+pub(super) use self::committer::Committer;
+use super::batcher::Batcher;
+use super::calls::{Call, ask};
+use super::{Failure, Node};
+use crate::entry::Hash;
+use crate::message::Refused;
+use crate::rules::{Action, Operation};
+use crate::signature::Signed;
+
+/// An operation's receipt, or why it was not committed.
+pub(super) type Decided = Result<Signed, Refused>;
+
+pub(crate) fn random_id() -> Result<String, Refused> {
+    headwater_access::signing::random_text(12).map_err(Refused::unavailable)
+}
+
+/// A node's way to the cluster's log.
+pub(crate) struct Decisions {
+    node: Arc<dyn Node>,
+    /// `None` on a relay.
+    committer: Option<Arc<Committer>>,
+    batches: Batcher<Operation, Decided>,
+    large_operations: Mutex<()>,
+}
+
+impl Decisions {
+    pub(super) fn new(node: &Arc<dyn Node>, committer: Option<&Arc<Committer>>) -> Self {
+        let decide = {
+            let node = Arc::clone(node);
+            let committer = committer.cloned();
+            move |batch| decide(Arc::clone(&node), committer.clone(), batch)
+        };
+        Self {
+            node: Arc::clone(node),
+            committer: committer.cloned(),
+            batches: Batcher::start(decide),
+            large_operations: Mutex::default(),
+        }
+    }
+
+    /// Puts an operation into the node's next batch, and returns its signed receipt.
+    pub(super) async fn submit(&self, operation: Operation) -> Decided {
+        let room = operation.room.clone();
+        let mut signed = self.batches.push(operation).await.map_err(Refused::unavailable)??;
+        // Here, so that the next batch does not wait for it.
+        if let Some(committer) = &self.committer {
+            committer.sign(&room, &mut signed);
+        }
+        Ok(signed)
+    }
+
+    /// Commits one of the operator's actions. With a `key`, a repeat of it acts once.
+    pub(crate) async fn perform_once(
+        &self,
+        room: &StreamName,
+        key: Option<&str>,
+        action: Action,
+    ) -> Decided {
+        let asked = Hash::of(&postcard::to_stdvec(&action).map_err(Refused::unavailable)?);
+        let id = key.map_or_else(random_id, |key| Ok(format!("{asked}{key}")))?;
+        self.submit(Operation { room: room.to_string(), subject: String::new(), id, action }).await
+    }
+
+    /// To be held while an operation that may be large is submitted, so that no batch has two.
+    pub(super) async fn turn_for_large(&self) -> MutexGuard<'_, ()> {
+        self.large_operations.lock().await
+    }
+
+    /// The JWK set with which receipts are checked.
+    pub(crate) async fn key_set(&self) -> Result<String, Failure> {
+        match &self.committer {
+            Some(committer) => committer.key_set(),
+            None => ask(&*self.node, None, &Call::Keys).await,
+        }
+    }
+}
+
+/// Has a batch decided here, or at the origin that feeds this relay.
+async fn decide(
+    node: Arc<dyn Node>,
+    committer: Option<Arc<Committer>>,
+    batch: Vec<Operation>,
+) -> Result<Vec<Decided>, Failure> {
+    if let Some(committer) = committer {
+        return committer.decide(batch).await;
+    }
+    match ask(&*node, None, &Call::Decide(batch.clone())).await {
+        Err(Failure::NotUnderstood) => older::decide_at_origin(&*node, batch).await,
+        decided => decided,
+    }
+}
+
+/// Commits those of a batch that are not refused already, and answers all in their order.
+async fn commit_admitted<F: Future<Output = Result<Vec<Signed>, Failure>>>(
+    batch: Vec<Result<Operation, Refused>>,
+    commit: impl FnOnce(Vec<Operation>) -> F,
+) -> Result<Vec<Decided>, Failure> {
+    let mut admitted = Vec::new();
+    let mut refusals = Vec::new();
+    for operation in batch {
+        match operation {
+            Ok(operation) => {
+                admitted.push(operation);
+                refusals.push(None);
+            }
+            Err(refused) => refusals.push(Some(refused)),
+        }
+    }
+    let receipts = if admitted.is_empty() { Vec::new() } else { commit(admitted).await? };
+    let mut receipts = receipts.into_iter();
+    let answer = |refusal| match refusal {
+        Some(refused) => Err(refused),
+        None => receipts.next().ok_or_else(|| Refused::unavailable(Failure::NoReceipt)),
+    };
+    Ok(refusals.into_iter().map(answer).collect())
+}

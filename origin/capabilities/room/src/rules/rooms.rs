@@ -1,0 +1,168 @@
+//! The state of all rooms, and what can be read of it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+
+use serde::{Deserialize, Serialize};
+
+use super::applying::Applying;
+use super::extension::Extension;
+use super::receipts::Receipts;
+use super::schedule::Schedule;
+use super::{
+    Applied, Batch, Effects, INTEGER_MAX, Line, Operation, Receipt, Receivers, Room, SaleRoom,
+    timing,
+};
+use crate::entry::{Head, Members};
+
+/// All rooms.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rooms {
+    /// The latest batch's time, in milliseconds since 1970. It never goes back.
+    pub(super) time: u64,
+    pub(super) rooms: BTreeMap<String, Room>,
+    /// The rooms with a lot that opens or closes by time.
+    pub(super) timed: BTreeSet<String>,
+    /// Bidders may have been locked out by an election since the latest batch.
+    pub(super) leader_changed: bool,
+    pub(super) receipts: Receipts,
+    /// `None` until the first batch with notes. Snapshots have it after the fields above.
+    #[serde(skip)]
+    pub(super) extension: Option<Extension>,
+    /// By room. Snapshots have them after the extension.
+    #[serde(skip)]
+    pub(super) sales: Sales,
+    #[serde(skip)]
+    pub(super) schedule: Schedule,
+}
+
+pub(crate) type Sales = BTreeMap<String, SaleRoom>;
+
+impl Rooms {
+    /// A room, once the operator has put something into it.
+    #[must_use]
+    pub fn room(&self, name: &str) -> Option<&Room> {
+        self.rooms.get(name)
+    }
+
+    /// All rooms, by name.
+    pub fn iter(&self) -> impl Iterator<Item = (&String, &Room)> {
+        self.rooms.iter()
+    }
+
+    /// The rooms whose names follow `name`.
+    pub(crate) fn after(&self, name: &str) -> impl Iterator<Item = (&String, &Room)> {
+        self.rooms.range::<str, _>((Bound::Excluded(name), Bound::Unbounded))
+    }
+
+    /// The end of a room's log, which is empty if there is no such room.
+    pub(crate) fn head(&self, name: &str) -> Head {
+        self.rooms.get(name).map(|room| room.head).unwrap_or_default()
+    }
+
+    /// The latest batch's time.
+    pub(crate) fn time(&self) -> u64 {
+        self.time
+    }
+
+    pub(crate) fn extension(&self) -> Option<&Extension> {
+        self.extension.as_ref()
+    }
+
+    pub(crate) fn sales(&self) -> &Sales {
+        &self.sales
+    }
+
+    pub(crate) fn sale(&self, room: &str) -> Option<&SaleRoom> {
+        self.sales.get(room)
+    }
+
+    /// Whether a room has or had a lot of this name outside its sale.
+    pub(crate) fn has_plain_lot(&self, room: &str, lot: &str) -> bool {
+        self.rooms.get(room).is_some_and(|room| room.lots.contains_key(lot))
+            || self.extension.as_ref().is_some_and(|extension| extension.has_forgotten(room, lot))
+    }
+
+    /// Whether an operation in the form for plain lots names a lot that only the room's sale can have.
+    pub(crate) fn is_for_sale_lot(&self, operation: &Operation) -> bool {
+        let Operation { room, action, .. } = operation;
+        let is_of_sale = |lot| self.sales.contains_key(room) && !self.has_plain_lot(room, lot);
+        action.plain_lot().is_some_and(is_of_sale)
+    }
+
+    /// The `private` that belongs in a bidder's receipt.
+    pub(crate) fn disclosure(&self, operation: &Operation, receipt: &Receipt) -> Option<Members> {
+        let bid = operation.action.sale_bid()?;
+        self.sale(&operation.room)?.disclosure(bid, receipt)
+    }
+
+    /// Completes a state that was decoded.
+    pub(crate) fn complete(&mut self, extension: Option<Extension>, sales: Sales) {
+        self.extension = extension;
+        self.sales = sales;
+        self.schedule = Schedule::default();
+    }
+
+    /// The names of a room's lots that take bids.
+    pub(crate) fn open_lots(&self, room: &str) -> impl Iterator<Item = &String> {
+        let plain = self.rooms.get(room).into_iter().flat_map(|room| &room.lots);
+        let of_sale = self.sales.get(room).into_iter().flat_map(|room| room.sale.lots());
+        let plain = plain.filter_map(|(name, lot)| lot.is_open().then_some(name));
+        plain.chain(of_sale.filter_map(|(name, lot)| lot.is_open().then_some(name)))
+    }
+
+    pub(crate) fn receivers(&self) -> Option<&Receivers> {
+        self.extension.as_ref().map(|extension| &extension.receivers)
+    }
+
+    /// When a room of this name was last deleted, unless that was long ago.
+    pub(crate) fn deleted_at(&self, name: &str) -> Option<u64> {
+        self.extension.as_ref()?.deleted.get(name).copied()
+    }
+
+    /// The rooms that were deleted after `time`, unless that was long ago.
+    pub(crate) fn deleted_after(&self, time: u64) -> impl Iterator<Item = &String> {
+        let deleted = self.extension.iter().flat_map(|extension| &extension.deleted);
+        deleted.filter(move |(_, at)| **at > time).map(|(name, _)| name)
+    }
+
+    /// When the leader must next commit a batch, even an empty one.
+    #[must_use]
+    pub fn next_due(&self) -> Option<u64> {
+        let timers = self.timed.iter().flat_map(|room| timing::timers(self, room));
+        let due = timers.map(|(_, timer)| timer.due).min()?;
+        Some(if self.leader_changed { 0 } else { due })
+    }
+
+    /// Notes an election. The next batch extends the open lots.
+    pub fn leader_changed(&mut self) {
+        self.leader_changed = !self.timed.is_empty();
+    }
+
+    /// Like [`Self::apply`], from and to postcard. A batch that cannot be read counts as empty.
+    pub fn apply_encoded(&mut self, time: u64, batch: &[u8]) -> (Vec<u8>, Vec<Line>) {
+        let batch = Batch::decode(batch).unwrap_or_default();
+        let (applied, lines) = self.apply_batch(time, &batch).into_lines();
+        (postcard::to_stdvec(&applied).unwrap_or_default(), lines)
+    }
+
+    /// Opens and closes the lots that are due at the leader's `time`, then applies `batch` in order.
+    pub fn apply(&mut self, time: u64, batch: &[Operation]) -> (Applied, Vec<Line>) {
+        self.apply_batch(time, &Batch { operations: batch.to_vec(), notes: None }).into_lines()
+    }
+
+    pub(crate) fn apply_batch(&mut self, time: u64, batch: &Batch) -> Effects {
+        Applying::batch(self, time, batch)
+    }
+
+    pub(crate) fn delete(&mut self, name: &str) {
+        self.rooms.remove(name);
+        self.sales.remove(name);
+        timing::reschedule(self, name);
+        if let Some(extension) = &mut self.extension {
+            // Receipts before this time are the deleted room's, and those from it on its successor's.
+            self.time = (self.time + 1).min(INTEGER_MAX);
+            extension.delete(name, self.time, self.receipts.oldest_time());
+        }
+    }
+}
