@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use headwater_media::bus::FrameRef;
 use headwater_media::codec::Codec;
 use headwater_media::{ClockRate, MediaKind, Track, TrackConfig};
 use str0m::Rtc;
@@ -95,8 +96,23 @@ impl DownTrack {
         self.track.kind() == MediaKind::Video
     }
 
+    /// Takes each new frame. Returns false while the track waits for a keyframe.
+    pub(crate) fn admits(&mut self, frame: &FrameRef) -> bool {
+        let keyframe = frame.frame().filter(|frame| frame.keyframe);
+        if keyframe.is_some() {
+            self.replay.keyframe_sent();
+        }
+        if self.waits_for_keyframe {
+            if keyframe.is_none_or(|keyframe| self.is_too_soon(keyframe.pts.micros())) {
+                return false;
+            }
+            self.waits_for_keyframe = self.keyframes_only;
+        }
+        true
+    }
+
     /// Limits keyframe-only mode to about one frame per second: some streams are all keyframes.
-    pub(crate) fn is_too_soon(&mut self, micros: i64) -> bool {
+    fn is_too_soon(&mut self, micros: i64) -> bool {
         let is_soon = |last: i64| (0..KEYFRAME_ONLY_INTERVAL_MICROS).contains(&(micros - last));
         if self.keyframes_only && self.last_keyframe.is_some_and(is_soon) {
             return true;
