@@ -1,4 +1,4 @@
-// What the comparisons with other servers share: CPU and memory from /proc, medians of rounds, and the load generator.
+// What the comparisons with other servers share: CPU from /proc, medians of rounds, and the load generator.
 import { execFile } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
@@ -29,12 +29,6 @@ export function cpuSeconds({ program }) {
   threads.set(program, nanos);
   readThreads(program.child.pid, nanos);
   return [...nanos.values()].reduce((sum, one) => sum + one) / 1e9;
-}
-
-/** A field of a server's status, such as `VmRSS`, in MiB. */
-export function mebibytes({ program }, field) {
-  const status = fs.readFileSync(`/proc/${program.child.pid}/status`, 'utf8');
-  return new RegExp(`${field}:\\s*(\\d+)`).exec(status)[1] / 1024;
 }
 
 export function header(...columns) {

@@ -8,7 +8,6 @@ mod live;
 mod room;
 mod serve;
 mod settings;
-mod start_pages;
 mod table;
 mod token;
 mod tree;

@@ -8,7 +8,7 @@ use anyhow::Context as _;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-use super::{ServeArgs, start_pages};
+use super::ServeArgs;
 use crate::config::{DemoMatch, DemoSection};
 use crate::demo::{self, DemoError, DemoOptions, game};
 use crate::node::{Node, Reloader, api_url};
@@ -16,9 +16,6 @@ use crate::{fd_limit, logging};
 
 /// Signals within this time of the first count as one.
 const SIGNAL_DEBOUNCE: Duration = Duration::from_millis(500);
-
-/// The time from binding until a node's services have begun their routine.
-const START_TIME: Duration = Duration::from_secs(1);
 
 /// Runs a node, with the test stream if `demo` is set. SIGTERM or SIGINT drains it; a second signal
 /// exits immediately.
@@ -44,12 +41,6 @@ pub(super) fn serve(args: ServeArgs, demo: bool) -> anyhow::Result<()> {
         if demo {
             start_demo(&node, shutdown.clone());
         }
-        tokio::spawn(async {
-            tokio::time::sleep(START_TIME).await;
-            if let Err(error) = start_pages::release() {
-                tracing::debug!(%error, "cannot release the code of the start");
-            }
-        });
         let mut running = std::pin::pin!(node.run(shutdown.clone()));
         tokio::select! {
             ended = &mut running => return ended,

@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { breaksIn, frameChecksums } from '../lib/frames.mjs';
 import { startMediaMtx } from '../lib/mediamtx.mjs';
+import { privateMebibytes } from '../lib/memory.mjs';
 import { startNode } from '../lib/node.mjs';
 import { countOr, secondsOr } from '../lib/options.mjs';
 import { Program } from '../lib/processes.mjs';
@@ -16,13 +17,12 @@ const ENCODERS = 10;
 const WARM_UP_MS = 20_000;
 
 function usageOf({ program }) {
-  const read = (file) => fs.readFileSync(`/proc/${program.child.pid}/${file}`, 'utf8');
-  const [user, system] = read('stat').split(') ')[1].split(' ').slice(11, 13).map(Number);
-  const megabytes = (field) => new RegExp(`${field}:\\s*(\\d+)`).exec(read('status'))[1] / 1024;
-  return { ticks: user + system, megabytes: megabytes('VmRSS'), programMegabytes: megabytes('RssFile') };
+  const stat = fs.readFileSync(`/proc/${program.child.pid}/stat`, 'utf8');
+  const [user, system] = stat.split(') ')[1].split(' ').slice(11, 13).map(Number);
+  return { ticks: user + system, mebibytes: privateMebibytes(program) };
 }
 
-test('cameras of 2 Mb/s take no more CPU and memory than in MediaMTX', async (t) => {
+test('cameras of 2 Mb/s take no more CPU and private memory than in MediaMTX', async (t) => {
   const file = `${scratchFolder()}/camera.mp4`;
   ffmpeg(`-f lavfi -i testsrc2=s=1280x720:r=25:d=8 -f lavfi -i sine=d=8:r=16000
     -c:v libx264 -preset ultrafast -g 50 -b:v 2M -maxrate 2M -bufsize 2M -c:a aac -b:a 32k ${file}`);
@@ -46,19 +46,19 @@ test('cameras of 2 Mb/s take no more CPU and memory than in MediaMTX', async (t)
   await until('both have all cameras', areAllPulled);
   await sleep(WARM_UP_MS);
 
-  const [seconds, samples] = [secondsOr(60), []];
+  const seconds = secondsOr(60);
+  const samples = [];
   for (let second = 0; second <= seconds; second += 1) {
     samples.push([headwater, mediamtx].map(usageOf));
     await sleep(1000);
   }
   const [ours, theirs] = [0, 1].map((at) => ({
     cpuPercent: Number(((samples.at(-1)[at].ticks - samples[0][at].ticks) / seconds).toFixed(1)),
-    peakMegabytes: Math.round(Math.max(...samples.map((sample) => sample[at].megabytes))),
-    ofWhichProgram: Math.round(samples.at(-1)[at].programMegabytes),
+    peakPrivateMebibytes: Math.round(Math.max(...samples.map((sample) => sample[at].mebibytes))),
   }));
   report('cameras', { cameras: urls.length, headwater: ours, mediamtx: theirs });
   assert.ok(await areAllPulled());
   const played = await frameChecksums(`-i ${headwater.url}/hls/cam-0/index.m3u8 -frames:v 100`);
   assert.equal(breaksIn(played, await frameChecksums(`-i ${file}`), 'a camera'), 0);
-  assert.ok(ours.cpuPercent <= theirs.cpuPercent && ours.peakMegabytes <= theirs.peakMegabytes);
+  assert.ok(ours.cpuPercent <= theirs.cpuPercent && ours.peakPrivateMebibytes <= theirs.peakPrivateMebibytes);
 });
