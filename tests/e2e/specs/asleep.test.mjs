@@ -1,4 +1,4 @@
-// The first user of a source that is asleep, at its origin and at a relay. Each has a source of its own.
+// The first user of a source that is asleep or dormant, at its origin and at a relay. Each has a source of its own.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { launch, open, waitForAudio, waitForFrames } from '../lib/browser.mjs';
@@ -15,6 +15,8 @@ const STREAMS = [
   'native',
   ...PLACES.flatMap((place) => ['hls', 'srt', 'whep'].map((use) => `${place}-${use}`)),
 ];
+/** Keeps the only keyframe of a stream for as long as that lasts. */
+const LONG_WINDOW = { HEADWATER_MEDIA__WINDOW: '90s' };
 const fixture = {};
 
 before(async () => {
@@ -23,7 +25,7 @@ before(async () => {
     `-f lavfi -i testsrc2=s=160x90:r=10:d=8 -f lavfi -i sine=440:d=8 -c:v libx264 -preset ultrafast -g 80 -c:a aac ${folder}/show.mp4`,
   );
   fixture.sent = await frameChecksums(`-i ${folder}/show.mp4`);
-  [fixture.far, fixture.browser] = await Promise.all([startNode('asleep-far'), launch()]);
+  [fixture.far, fixture.browser] = await Promise.all([startNode('asleep-far', { env: LONG_WINDOW }), launch()]);
   const args = `-nostdin -v warning -re -stream_loop 99 -i ${folder}/show.mp4 -c copy -f flv rtmp://127.0.0.1:${fixture.far.ports.rtmp}/live/show`;
   fixture.encoder = new Program('asleep-encoder', 'ffmpeg', args.split(' '));
   await fixture.far.live('live/show');
@@ -63,15 +65,12 @@ async function byHls(place) {
 
 const bySrt = (place) => assertWhole(`srt://127.0.0.1:${fixture[place].ports.srt}?streamid=read:${place}-srt`);
 
-async function byWhep(place) {
-  const page = await open(
-    fixture.browser,
-    `asleep-${place}`,
-    `${fixture[place].url}/play/${place}-whep?protocol=webrtc&log=1`,
-  );
+async function byWhep(place, node = fixture[place]) {
+  const page = await open(fixture.browser, node.name, `${node.url}/play/${place}-whep?protocol=webrtc&log=1`);
   await waitForFrames(page, 'whep', { frames: 20 });
   await waitForAudio(page, 'whep');
   assert.deepEqual(page.failures, []);
+  await page.context().close();
 }
 
 async function byChromiumsOwnPlayer() {
@@ -95,6 +94,8 @@ async function byRecording() {
 }
 
 test('every first viewer, and a recording, gets whole video from the next keyframe on', async () => {
+  const { sources } = await fixture.origin.api('/api/v1/sources');
+  for (const source of sources) assert.match(source.sleep_reason, /ready_sources = 0/, source.stream);
   const uses = [
     byRecording(),
     byChromiumsOwnPlayer(),
@@ -104,4 +105,32 @@ test('every first viewer, and a recording, gets whole video from the next keyfra
     (await Promise.allSettled(uses)).flatMap(({ reason }) => reason ?? []),
     [],
   );
+});
+
+test('by default none of 40 sources sleeps, and a first viewer needs no new keyframe', async (t) => {
+  // The stream has one keyframe, so a viewer who waited for the next would never start.
+  const file = `${folder}/one-keyframe.mp4`;
+  ffmpeg(`-f lavfi -i testsrc2=s=160x90:r=5:d=90 -f lavfi -i sine=440:d=90
+    -c:v libx264 -preset ultrafast -g 9999 -sc_threshold 0 -c:a aac -b:a 24k ${file}`);
+  const args = `-nostdin -v warning -re -i ${file} -c copy -f flv rtmp://127.0.0.1:${fixture.far.ports.rtmp}/live/once`;
+  const encoder = new Program('dormant-encoder', 'ffmpeg', args.split(' '));
+  t.after(() => encoder.kill());
+  await fixture.far.live('live/once');
+
+  const from = `srt://127.0.0.1:${fixture.far.ports.srt}?streamid=read:live/once`;
+  const unused = Array.from({ length: 38 }, (_, number) => `unused-${number}`);
+  const pulls = [...unused, 'origin-whep', 'relay-whep'].map((stream) => `{stream="${stream}",from="${from}"}`);
+  const origin = await startNode('dormant-origin', { env: { ...LONG_WINDOW, HEADWATER_PULL: `[${pulls}]` } });
+  t.after(() => origin.kill());
+  const relay = await startNode('dormant-relay', { env: LONG_WINDOW, join: origin, relay: true });
+  t.after(() => relay.kill());
+  const sources = await until('all sources have media', async () => {
+    const list = await origin.api('/api/v1/sources');
+    return list.sources.every(({ state, problem }) => state === 'connected' && !problem) && list.sources;
+  });
+  assert.deepEqual(
+    sources.map(({ activity }) => activity),
+    pulls.map(() => 'dormant'),
+  );
+  await Promise.all([byWhep('origin', origin), byWhep('relay', relay)]);
 });

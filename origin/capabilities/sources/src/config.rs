@@ -1,7 +1,8 @@
 //! `[[pull]]`, `[[push]]`, and the keys of `[ingest]` for backups.
 
 use headwater_config::{
-    Findings, List, NodeRole, Schema, Selection, Tree, When, nth, require_streams, secs, section,
+    Findings, Input, List, NodeRole, Schema, Selection, Tree, Value, When, nth, quoted,
+    require_streams, secs, section,
 };
 use std::time::Duration;
 
@@ -28,9 +29,43 @@ section! {
         /// With more sources than this that are pulled "always", those that nobody uses are dormant: each
         /// keeps one keyframe interval of media, and its first HLS viewer waits for a segment.
         awake_sources: u32 = 8, in (0, 100_000);
-        /// With more than this, a dormant source that nobody has used for an hour is asleep: it keeps only
-        /// its newest keyframe, and its first viewer waits for the next.
-        ready_sources: u32 = 32, in (0, 100_000);
+        /// The percentage of the machine's memory, or of its container's limit, that the media of dormant
+        /// sources may take. Those that do not fit are asleep: each keeps only its newest keyframe, and its
+        /// first viewer waits for the next.
+        dormant_memory_share: u32 = 20, in (0, 100);
+        /// "auto": sources sleep only beyond `dormant_memory_share`. A number replaces that rule: with more
+        /// sources than this, a dormant source that nobody has used for an hour is asleep.
+        ready_sources: ReadySources = ReadySources::Auto;
+    }
+}
+
+const READY_SOURCES_MAX: u32 = 100_000;
+
+/// What decides whether dormant sources sleep.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(unreachable_pub, reason = "the type of a section's key")]
+pub enum ReadySources {
+    /// The memory that they take.
+    Auto,
+    /// The number of sources: with up to this many, none sleeps.
+    UpTo(u32),
+}
+
+impl Value for ReadySources {
+    fn allowed() -> String {
+        format!("\"auto\", or a whole number up to {READY_SOURCES_MAX}")
+    }
+    fn read(input: Input<'_>) -> Option<Self> {
+        if input.text() == Some("auto") {
+            return Some(Self::Auto);
+        }
+        u32::read(input).filter(|count| *count <= READY_SOURCES_MAX).map(Self::UpTo)
+    }
+    fn render(&self) -> String {
+        match self {
+            Self::Auto => quoted("auto"),
+            Self::UpTo(count) => count.render(),
+        }
     }
 }
 
@@ -138,6 +173,7 @@ pub const SCHEMA: Schema = Schema {
         "ingest.backup_after",
         "ingest.hand_back",
         "limits.awake_sources",
+        "limits.dormant_memory_share",
         "limits.ready_sources",
     ],
 };
@@ -185,5 +221,26 @@ fn remotes(pulls: &[Pull], pushes: &[Push], findings: &mut Findings) {
         );
         let is_repeated = pushes[..index].contains(push);
         findings.warn_if(is_repeated, nth("push", index), "repeats an earlier section: remove it");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ready_sources_is_auto_or_a_number() {
+        let read = |value: &str| {
+            let config =
+                Tree::parse(&[SCHEMA], &format!("[limits]\nready_sources = {value}")).ok()?;
+            Some(config.section::<SourceLimits>().ready_sources)
+        };
+        for value in [ReadySources::Auto, ReadySources::UpTo(0), ReadySources::UpTo(100_000)] {
+            assert_eq!(read(&value.render()), Some(value));
+        }
+        assert_eq!(ReadySources::read(Input::Text("32")), Some(ReadySources::UpTo(32)));
+        for wrong in ["100001", "-1", "'all'"] {
+            assert_eq!(read(wrong), None, "{wrong}");
+        }
     }
 }

@@ -3,6 +3,14 @@
 /// Each metric's name and description.
 pub const METRICS: &[(&str, &str)] = &[
     (
+        "headwater_dormant_sources_bytes",
+        "Media that dormant sources hold just before their keyframes.",
+    ),
+    (
+        "headwater_dormant_sources_limit_bytes",
+        "What dormant sources may hold; beyond it, sources sleep.",
+    ),
+    (
         "headwater_ingest_switches_total",
         "Times that a publisher which stood by took its stream over, by role.",
     ),

@@ -5,11 +5,6 @@ use headwater_context::Context;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-/// The memory limit of the node's control group, in versions 2 and 1.
-const MEMORY_LIMIT_FILES: [&str; 2] =
-    ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
-/// Version 1 states a huge number for no limit.
-const MEMORY_UNLIMITED: f64 = 1e15;
 /// An idle node, a few streams and some hundred viewers.
 const MEMORY_ADVISED: f64 = 256.0 * 1_048_576.0;
 
@@ -67,8 +62,7 @@ pub(super) fn uplink(context: &Context, probes: &Probes) -> f64 {
 }
 
 fn memory_limit() -> Option<f64> {
-    let limit = |file| std::fs::read_to_string(file).ok()?.trim().parse::<f64>().ok();
-    MEMORY_LIMIT_FILES.into_iter().find_map(limit).filter(|limit| *limit < MEMORY_UNLIMITED)
+    headwater_context::memory::container_limit().map(|bytes| bytes as f64)
 }
 
 pub fn warn_of_little_memory() {

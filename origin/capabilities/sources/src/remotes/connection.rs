@@ -101,6 +101,8 @@ pub(super) struct SourceView {
     /// Of a connected source that is pulled "always": how much of its media the node keeps.
     #[schemars(extend("enum" = ["awake", "dormant", "asleep", null]))]
     activity: Option<String>,
+    /// Of a source that is asleep: which limit it sleeps for, and the remedy.
+    sleep_reason: Option<String>,
     /// The cause of the last failure, until it connects again. While it is connected, which track is
     /// missing and why.
     problem: Option<String>,
@@ -199,6 +201,7 @@ impl Connection {
                 problems.extend(missing());
             }
         }
+        let usage = self.usage.lock();
         SourceView {
             stream: self.remote.stream.to_string(),
             direction: self.direction().into(),
@@ -212,7 +215,8 @@ impl Connection {
                 State::Failed => "failed",
             }
             .into(),
-            activity: self.usage.lock().activity().map(Into::into),
+            activity: usage.activity().map(Into::into),
+            sleep_reason: usage.sleep_reason(),
             problem: (!problems.is_empty()).then(|| problems.join("; ")),
         }
     }

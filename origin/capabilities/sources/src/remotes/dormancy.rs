@@ -1,28 +1,81 @@
-//! Lets a stream that is pulled all the time become dormant while nobody uses it, if there are many.
+//! Lets a stream that is pulled all the time become dormant while nobody uses it, if there are many,
+//! and lets it sleep if the node cannot keep it dormant.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
+
+mod budget;
+mod footprint;
+mod machine;
 
 use std::time::Duration;
 
 use headwater_config::{Tree, When};
-use headwater_media::Broadcast;
+use headwater_context::memory;
+use headwater_media::{Broadcast, StreamName};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use self::budget::{Budget, Demand, Shortage};
+use self::footprint::Footprint;
+use self::machine::MachineMemory;
 use super::{Connection, Sources};
-use crate::config::{Pull, SourceLimits};
+use crate::config::{Pull, ReadySources, SourceLimits};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Longer than an HLS player goes without a request.
 const LINGER: Duration = Duration::from_secs(60);
-/// A stream that is looked at now and then still starts at once.
+/// Beyond `ready_sources`, a stream that is looked at now and then still starts at once.
 const SLEEP_AFTER: Duration = Duration::from_secs(3_600);
+
+/// Why a source is asleep.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+enum SleepReason {
+    #[error(
+        "the node has more sources than [limits] ready_sources = {0}: raise that, or set it to \"auto\""
+    )]
+    Count(u32),
+    #[error("{0}")]
+    Memory(Shortage),
+}
+
+/// The memory that a node's dormant sources share.
+#[derive(Default)]
+pub(super) struct DormantMemory {
+    machine: Mutex<MachineMemory>,
+    budget: Mutex<Budget>,
+}
+
+impl DormantMemory {
+    /// See [`Budget::request`]. All sources together get `percent` of the machine's memory.
+    fn request(&self, stream: &StreamName, demand: Demand, percent: u32) -> Result<(), Shortage> {
+        let now = Instant::now();
+        let machine_bytes = self.machine.lock().bytes(memory::usable_bytes, now);
+        let limit = machine_bytes / 100 * u64::from(percent);
+        let mut budget = self.budget.lock();
+        let answer = budget.request(stream, demand, limit, now);
+        record(&budget);
+        answer
+    }
+
+    fn release(&self, stream: &StreamName) {
+        let mut budget = self.budget.lock();
+        if budget.release(stream) {
+            record(&budget);
+        }
+    }
+}
+
+fn record(budget: &Budget) {
+    metrics::gauge!("headwater_dormant_sources_bytes").set(budget.held() as f64);
+    metrics::gauge!("headwater_dormant_sources_limit_bytes").set(budget.limit() as f64);
+}
 
 /// How a source's stream is used.
 #[derive(Default)]
 pub(super) struct Usage {
     /// While the source publishes it.
     broadcast: Option<Broadcast>,
-    last: Option<Instant>,
-    is_asleep: bool,
+    last_use: Option<Instant>,
+    sleep_reason: Option<SleepReason>,
 }
 
 impl Usage {
@@ -34,33 +87,70 @@ impl Usage {
 
     pub(super) fn activity(&self) -> Option<&'static str> {
         Some(match self.broadcast.as_ref()?.is_dormant() {
-            true if self.is_asleep => "asleep",
+            true if self.sleep_reason.is_some() => "asleep",
             true => "dormant",
             false => "awake",
         })
     }
 
+    /// For a source that is asleep, the cause and the remedy.
+    pub(super) fn sleep_reason(&self) -> Option<String> {
+        let is_dormant = self.broadcast.as_ref()?.is_dormant();
+        self.sleep_reason.filter(|_| is_dormant).map(|reason| reason.to_string())
+    }
+
     fn update(&mut self, sources: &Sources) {
         let Some(broadcast) = &self.broadcast else { return };
-        self.last = broadcast.take_use().then(Instant::now).or(self.last);
-        let unused = self.last.map_or(Duration::MAX, |at| at.elapsed());
-        let (config, count) = (sources.context.config(), sources.always_pulled());
+        if broadcast.take_use() {
+            self.last_use = Some(Instant::now());
+        }
+        let unused = self.last_use.map_or(Duration::MAX, |at| at.elapsed());
+        let config = sources.context.config();
         let limits = config.section::<SourceLimits>();
-        let may_sleep = count > limits.ready_sources as usize;
-        self.is_asleep = unused > SLEEP_AFTER && may_sleep;
-        broadcast.set_asleep(self.is_asleep);
-        broadcast.set_dormant(unused > LINGER && count > limits.awake_sources as usize);
+        let count = sources.always_pulled();
+        let is_dormant = unused > LINGER && count > limits.awake_sources as usize;
+
+        let stream = broadcast.name();
+        let memory = &sources.dormant_memory;
+        let sleep_reason = if is_dormant && limits.ready_sources == ReadySources::Auto {
+            let demand = Demand { footprint: Footprint::of(broadcast), last_use: self.last_use };
+            let answer = memory.request(stream, demand, limits.dormant_memory_share);
+            answer.err().map(SleepReason::Memory)
+        } else {
+            memory.release(stream);
+            sleep_by_count(limits.ready_sources, count, unused)
+        };
+        if let Some(SleepReason::Memory(reason)) = sleep_reason
+            && self.sleep_reason.is_none()
+        {
+            tracing::info!(%stream, %reason, "a source is asleep");
+        }
+        self.sleep_reason = sleep_reason;
+        broadcast.set_asleep(sleep_reason.is_some());
+        broadcast.set_dormant(is_dormant);
+    }
+
+    /// Wakes the broadcast, since another publisher may go on with it.
+    fn end(&mut self, sources: &Sources) {
+        if let Some(broadcast) = self.broadcast.take() {
+            broadcast.set_dormant(false);
+            sources.dormant_memory.release(broadcast.name());
+        }
     }
 }
 
-/// Wakes the broadcast when it is dropped, since another publisher may go on with it.
-struct WakeOnDrop<'a>(&'a Connection);
+/// Whether one of `count` sources sleeps because `ready_sources` is a number.
+fn sleep_by_count(ready: ReadySources, count: usize, unused: Duration) -> Option<SleepReason> {
+    let ReadySources::UpTo(limit) = ready else { return None };
+    (count > limit as usize && unused > SLEEP_AFTER).then_some(SleepReason::Count(limit))
+}
 
-impl Drop for WakeOnDrop<'_> {
+struct EndOnDrop<'a>(&'a Sources, &'a Connection);
+
+impl Drop for EndOnDrop<'_> {
     fn drop(&mut self) {
-        if let Some(broadcast) = self.0.usage.lock().broadcast.take() {
-            broadcast.set_dormant(false);
-        }
+        let Self(sources, connection) = self;
+        connection.usage.lock().end(sources);
     }
 }
 
@@ -68,16 +158,31 @@ pub(super) fn count(config: &Tree) -> usize {
     config.list::<Pull>().iter().filter(|rule| rule.enabled && rule.when == When::Always).count()
 }
 
-/// Whether the node has so many sources that unused ones are dormant.
+/// Whether the node has so many sources that unused ones are dormant. Any of those may be asleep, so
+/// other nodes need not know this one's memory.
 pub(super) fn applies(config: &Tree) -> bool {
     count(config) > config.section::<SourceLimits>().awake_sources as usize
 }
 
 /// Runs beside one connection to the source, and never returns.
 pub(super) async fn follow_use(sources: &Sources, connection: &Connection) {
-    let _wake = WakeOnDrop(connection);
+    let _end = EndOnDrop(sources, connection);
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         connection.usage.lock().update(sources);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn beyond_a_number_of_ready_sources_those_unused_for_an_hour_sleep() {
+        let ready = ReadySources::UpTo(32);
+        assert_eq!(sleep_by_count(ready, 33, Duration::MAX), Some(SleepReason::Count(32)));
+        assert_eq!(sleep_by_count(ready, 33, SLEEP_AFTER), None);
+        assert_eq!(sleep_by_count(ready, 32, Duration::MAX), None);
+        assert_eq!(sleep_by_count(ReadySources::Auto, 100_000, Duration::MAX), None);
     }
 }

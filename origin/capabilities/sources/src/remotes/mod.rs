@@ -39,6 +39,7 @@ use serde::{Deserialize, Serialize};
 use tokio_util::task::AbortOnDropHandle;
 
 use self::connection::{Connection, Denied, Direction, Remote, State};
+use self::dormancy::DormantMemory;
 use crate::config::Pull;
 use crate::remote_url::RemoteProtocol;
 
@@ -91,6 +92,7 @@ pub struct Sources {
     rules: Arc<Rules<PullRule>>,
     connections: Mutex<Arc<ByStream>>,
     always_pulled: AtomicUsize,
+    dormant_memory: DormantMemory,
     /// When a stream that this node pulls on demand last had a viewer, at any node.
     watched: Mutex<HashMap<StreamName, Instant>>,
 }
@@ -131,13 +133,13 @@ impl Capability for Sources {
 
 impl Sources {
     pub fn new(context: &Arc<Context>, rules: Rules<PullRule>) -> Arc<Self> {
-        let (connections, always_pulled, watched) = Default::default();
         Arc::new(Self {
             context: Arc::clone(context),
             rules: Arc::new(rules),
-            connections,
-            always_pulled,
-            watched,
+            connections: Mutex::default(),
+            always_pulled: AtomicUsize::new(0),
+            dormant_memory: DormantMemory::default(),
+            watched: Mutex::default(),
         })
     }
 

@@ -508,7 +508,37 @@ async fn a_camera_is_asleep_from_its_start_and_is_no_problem() {
     let newest = || puller.broadcast()?.track(&TrackName::video())?.newest();
     puller.until(|source| newest().is_some() && source["problem"].is_null()).await;
     assert!(newest().unwrap().is_hollow());
-    puller.until(|source| source["activity"] == "asleep").await;
+    let source = puller.until(|source| source["activity"] == "asleep").await;
+    assert!(source["sleep_reason"].as_str().unwrap().contains("ready_sources = 0"), "{source}");
     expect_video(&puller, 3 * GOP).await;
     puller.until(|source| source["activity"] == "awake").await;
+}
+
+#[tokio::test]
+async fn a_camera_sleeps_only_while_it_does_not_fit_into_the_share_of_memory() {
+    let from = format!("from = 'rtsp://{}/main'", Camera::default().listen().await.address);
+    let puller = Puller::with(&format!("{from}\n[limits]\nawake_sources = 0")).await;
+    let reload = |limits: &str| {
+        let toml =
+            format!("[[pull]]\nstream = 'cam'\n{from}\n[limits]\nawake_sources = 0\n{limits}");
+        puller.node.reload(&*puller.sources, &toml);
+    };
+    let until = async |activity: &str| {
+        let newest = || puller.broadcast()?.track(&TrackName::video())?.newest();
+        let fits = || newest().is_some_and(|group| group.is_hollow() == (activity == "asleep"));
+        puller.until(|source| source["activity"] == activity && fits()).await
+    };
+    assert_eq!(until("dormant").await["sleep_reason"], Value::Null);
+
+    reload("dormant_memory_share = 0");
+    let source = until("asleep").await;
+    assert!(source["sleep_reason"].as_str().unwrap().contains("dormant_memory_share"), "{source}");
+    assert_eq!(source["problem"], Value::Null);
+    reload("");
+    until("dormant").await;
+
+    reload("dormant_memory_share = 0");
+    until("asleep").await;
+    reload("dormant_memory_share = 0\nready_sources = 1");
+    until("dormant").await;
 }
