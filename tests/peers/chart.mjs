@@ -1,22 +1,40 @@
-// Draws docs/diagrams/peers.svg from the first table of docs/performance.md: `node tests/peers/chart.mjs`.
+// Draws docs/diagrams/peers.svg from docs/performance.md: `node tests/peers/chart.mjs`. It takes the tables that have a
+// column "Headwater", and compares that with the next.
 import fs from 'node:fs';
 import path from 'node:path';
 
 const DOCS = path.resolve(import.meta.dirname, '../../docs');
-const [WIDTH, TOP, ROW, LEFT, PEER] = [760, 62, 30, 370, 250];
+const WIDTH = 780;
+const TOP = 62;
+const ROW = 30;
+const LEFT = 370;
+/** The length of a peer's bar. */
+const PEER = 220;
 
-const [table] = fs.readFileSync(`${DOCS}/performance.md`, 'utf8').match(/(^\|.*\n)+/m);
 const cellsOf = (line) => line.split(/\s*\|\s*/).slice(1);
-const numberIn = (cell) => parseFloat(cell.replace(/^\D+/, '').replace(',', ''));
-const rows = table.trim().split('\n').slice(2).map(cellsOf);
+const numberIn = (cell) => parseFloat(cell.replace(',', ''));
 
-const bars = rows.map(([name, own, peer], at) => {
-  const [share, y] = [numberIn(own) / numberIn(peer), TOP + at * ROW];
+function comparisonsIn(table) {
+  const [header, , ...lines] = table.trim().split('\n').map(cellsOf);
+  if (header[1] !== 'Headwater') return [];
+  return lines.map(([name, own, other]) => ({
+    name: name.replace(/, \[.*/, ''),
+    peer: header[2],
+    share: numberIn(own) / numberIn(other),
+  }));
+}
+
+const tables = fs.readFileSync(`${DOCS}/performance.md`, 'utf8').match(/(^\|.*\n)+/gm);
+// There is no share of a peer that takes nothing.
+const rows = tables.flatMap(comparisonsIn).filter(({ share }) => Number.isFinite(share));
+
+const bars = rows.map(({ name, peer, share }, at) => {
+  const y = TOP + at * ROW;
   const length = Math.round(share * PEER);
   return `  <text class="name" x="${LEFT - 12}" y="${y + 15}">${name}</text>
   <rect class="peer" x="${LEFT}" y="${y}" width="${PEER}" height="20" rx="3"/>
   <rect class="own" x="${LEFT}" y="${y + 4}" width="${length}" height="12" rx="2"/>
-  <text x="${WIDTH - 96}" y="${y + 15}">${share.toFixed(2)} <tspan class="note">${peer.split(':')[0]}</tspan></text>`;
+  <text x="${WIDTH - 108}" y="${y + 15}">${share.toFixed(2)} <tspan class="note">${peer}</tspan></text>`;
 });
 const height = TOP + rows.length * ROW + 8;
 fs.writeFileSync(
