@@ -15,7 +15,8 @@ const CONNECTIONS = 50;
 const VIEWERS = 200;
 const PART_BYTES = 60_000;
 const STREAM = '/hls/live/load-0';
-const [folder, tls] = [scratchFolder(), certificateFor('127.0.0.1')];
+const folder = scratchFolder();
+const tls = certificateFor('127.0.0.1');
 
 /** One process with Debian's settings for files. */
 async function startNginx() {

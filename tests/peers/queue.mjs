@@ -7,7 +7,8 @@ import { Program } from '../e2e/lib/processes.mjs';
 import { until } from '../e2e/lib/wait.mjs';
 import { LOADTEST, header, loadtest, words } from './measure.mjs';
 
-const [NODE, VIEWER] = ['10.213.0.1', '10.213.0.2'];
+const NODE = '10.213.0.1';
+const VIEWER = '10.213.0.2';
 const SECONDS = 12;
 /** Mb/s and KB. The first two just hold the stream's keyframes of about 50 KB. */
 const LINKS = [
@@ -59,7 +60,8 @@ async function watch(link, query) {
   shape(...link);
   const before = [dropped(), await sendCalls()];
   await sleep(SECONDS * 1000);
-  const [drops, calls] = [dropped() - before[0], (await sendCalls()) - before[1]];
+  const drops = dropped() - before[0];
+  const calls = (await sendCalls()) - before[1];
   const [{ counts }] = (await report).viewers;
   return `${drops} packets dropped, ${counts.lost} frames lost, ${Math.round(calls / SECONDS)} calls a second`;
 }

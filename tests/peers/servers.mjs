@@ -19,7 +19,10 @@ async function mediaMtx() {
 }
 
 async function srs() {
-  const [folder, rtmp, api, webrtc] = [scratchFolder(), await ports(), await ports(), await ports()];
+  const folder = scratchFolder();
+  const rtmp = await ports();
+  const api = await ports();
+  const webrtc = await ports();
   fs.writeFileSync(
     `${folder}/srs.conf`,
     `listen ${rtmp}; daemon off; pid ${folder}/srs.pid; srs_log_tank console; srs_log_level warn;
