@@ -34,6 +34,6 @@ run_long_rooms() { measure rooms tests/rooms/measure.mjs wrk=wrk; }
 
 describe 'long sale' '' '8 min' "Measures a sale's bids beside the last release, and its page with 2,000 lots and 5,000 listeners."
 run_long_sale() {
-  step "set up e2e" setup_e2e && step "build $LAST_RELEASE" build_release "$LAST_RELEASE" &&
+  step "set up e2e" setup_e2e && step "build $LAST_RELEASE" build_released "$LAST_RELEASE" &&
     measure sale tests/rooms/sale.mjs
 }

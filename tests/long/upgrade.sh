@@ -10,7 +10,7 @@ run_long_upgrade() {
     suffix=-$release
     E2E_RELEASED=$(program_of_release "$release")
   fi
-  step "set up upgrade" need_apt faketime=faketime && step "build $release" build_release "$release" &&
+  step "set up upgrade" need_apt faketime=faketime && step "build $release" build_released "$release" &&
     prepare_e2e && step upgrade run_specs "../long/upgrade$suffix" "../long/mixed$suffix"
 }
 
@@ -18,8 +18,8 @@ program_of_release() {
   echo "$TOOLS/released/$1/target/release/headwater"
 }
 
-# build_release COMMIT: builds its optimized program, E2E_RELEASED, unless that exists. That takes about 25 minutes.
-build_release() {
+# build_released COMMIT: builds its optimized program, E2E_RELEASED, unless that exists. That takes about 25 minutes.
+build_released() {
   local sources=$TOOLS/released/$1
   [[ -x $E2E_RELEASED ]] && return
   mkdir -p "$sources" && git archive "$1" | tar -x -C "$sources" &&

@@ -71,3 +71,17 @@ test('a step in the background ends with the run', (t) => {
   const { stdout } = run(t, `${start}; end_run; timeout 30 cat <&7 && echo gone; begin_run`);
   assert.match(stdout, /^gone$/m);
 });
+
+test('no function of tests/run is defined twice, since the later one would replace the other', () => {
+  const files = ['door', 'suites', 'long'].flatMap((name) => {
+    const folder = path.join(DOOR, '..', name);
+    const scripts = fs.readdirSync(folder).filter((file) => file.endsWith('.sh'));
+    return scripts.map((file) => path.join(folder, file));
+  });
+  const names = files.flatMap((file) => fs.readFileSync(file, 'utf8').match(/^\w+(?=\(\))/gm) ?? []);
+  assert.ok(names.includes('build_release'));
+  assert.deepEqual(
+    names.filter((name, at) => names.indexOf(name) !== at),
+    [],
+  );
+});
