@@ -15,17 +15,18 @@ run_guard() {
     step guard "$action"
 }
 
-# instructions_of_run PATH TIMES: prints the instruction count of a whole run; fails if there is none.
+# instructions_of_run PATH TIMES: prints the instruction count of a run without its setup; fails if there is none.
 instructions_of_run() {
   local output binary=$CARGO_TARGET_DIR/debug/instructions
-  if output=$(valgrind --tool=callgrind --callgrind-out-file=/dev/null "$binary" "$1" "$2" 2>&1); then
+  if output=$(valgrind --tool=callgrind --callgrind-out-file=/dev/null --toggle-collect='instructions::counted' \
+    "$binary" "$1" "$2" 2>&1); then
     sed -nE 's/.*Collected : ([0-9]+).*/\1/p' <<<"$output" | grep . && return
   fi
   printf '%s\n' "$output" >&2
   return 1
 }
 
-# instructions_per_unit PATH TIMES UNITS: uses the difference of two runs, which cancels the startup cost.
+# instructions_per_unit PATH TIMES UNITS: uses the difference of two runs, which cancels the cost of the first times.
 instructions_per_unit() {
   local few many
   few=$(instructions_of_run "$1" "$2") || return

@@ -9,6 +9,16 @@ use anyhow::{Context as _, bail};
 use headwater_sfu::bench::Fanout;
 use headwater_tests::paths::{FRAME_BYTES, PAYLOAD_BYTES, Parts, PlaylistRequests};
 
+/// valgrind counts only inside this function. The setup's count varies, since the cryptography
+/// library gathers entropy from the CPU's timing.
+#[inline(never)]
+fn counted<T>(times: usize, mut path: impl FnMut() -> anyhow::Result<T>) -> anyhow::Result<()> {
+    for _ in 0..times {
+        black_box(path()?);
+    }
+    Ok(())
+}
+
 fn main() -> anyhow::Result<()> {
     let mut arguments = std::env::args().skip(1);
     let path = arguments.next().context("usage: instructions PATH TIMES")?;
@@ -18,25 +28,18 @@ fn main() -> anyhow::Result<()> {
         "packet" => {
             let packets = FRAME_BYTES.div_ceil(PAYLOAD_BYTES);
             let mut fanout = Fanout::new(16, packets, PAYLOAD_BYTES, Instant::now());
-            (0..times).for_each(|_| {
-                black_box(fanout.frame());
-            });
+            counted(times, || Ok(fanout.frame()))
         }
         // A part of six frames, and the playlist that lists it.
         "part" => {
             let mut parts = Parts::new()?;
-            for _ in 0..times {
-                black_box(parts.part()?);
-            }
+            counted(times, || parts.part())
         }
         // A non-blocking playlist request.
         "playlist" => {
             let requests = PlaylistRequests::new()?;
-            for _ in 0..times {
-                black_box(requests.one());
-            }
+            counted(times, || Ok(requests.one()))
         }
         other => bail!("unknown path '{other}': use packet, part or playlist"),
     }
-    Ok(())
 }
