@@ -16,6 +16,11 @@ use crate::id::{Incarnation, NodeId, NodeName, Region, WallTime};
 /// proposes nothing that a voter would not understand.
 pub const COMMAND_VERSION: u16 = 6;
 
+/// The first version that a cluster can require of its origins. It brought sales, the notes in the
+/// rooms' batches, and stored settings.
+#[doc(hidden)]
+pub const FIRST_REQUIRED_VERSION: u16 = 6;
+
 /// A node's role in the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Role {

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::open::{OpenError, open_store};
 use super::{Cluster, ProposeError};
+use crate::command::FIRST_REQUIRED_VERSION;
 use crate::id::NodeId;
 use crate::identity::{Identity, IdentityError};
 use crate::raft::{LogId, PeerAddress, SnapshotMeta, StoredMembership, Vote};
@@ -94,7 +95,7 @@ impl Heritage {
         directory.floor.group = directory.floor.group.max(first_group);
         let me = NodeId(directory.joining.next_node);
         let identity = Identity::succeed(data, &self.authority_key, me, now)?;
-        if View::from(directory.clone()).requires_current_origins() {
+        if View::from(directory.clone()).requires_version(FIRST_REQUIRED_VERSION) {
             identity.folder().bar_older_programs()?;
         }
         let vote = Vote::new(1, me);

@@ -7,7 +7,7 @@ use aws_lc_rs::hmac;
 use bytes::Bytes;
 
 use super::{Cluster, ProposeError};
-use crate::command::{Answer, Command, Refusal};
+use crate::command::{Answer, Command, FIRST_REQUIRED_VERSION, Refusal};
 use crate::identity::random;
 use crate::state::Edit;
 use crate::view::View;
@@ -133,7 +133,7 @@ impl Cluster {
 fn commands(view: &View, values: Vec<(String, Option<Bytes>)>) -> Vec<Command> {
     let config = view.config();
     let values = values.into_iter().map(|(name, new)| (format!("{PREFIX}{name}"), new));
-    if view.requires_current_origins() {
+    if view.requires_version(FIRST_REQUIRED_VERSION) {
         let edits = values.map(|(name, new)| {
             let old = config.policies.get(&name);
             Edit::new(name, old, new.as_ref())

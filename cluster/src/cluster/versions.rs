@@ -1,6 +1,8 @@
 //! Keeps commands from nodes that are too old for them.
 //!
-//! An older origin takes a batch that it cannot read for an empty one, and its state would diverge.
+//! An origin that cannot read a batch stops. Before version 6 it took the batch for an empty one, and
+//! its state diverged.
+//!
 //! So the cluster first records the version that it requires of its origins. From then on they refuse
 //! older origins, and older programs refuse their data folders.
 
@@ -16,16 +18,15 @@ use crate::view::View;
 
 /// The shared value with the lowest command version of an origin, in decimal.
 const REQUIRED: &str = "required-version";
-/// The lowest version that a cluster can require.
-pub(super) const FIRST_REQUIRED: u16 = 6;
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 impl View {
-    /// Whether every origin runs this version or a later one, and always will.
+    /// Whether every origin runs `version` or a later one, and always will. A feature names the version
+    /// that brought it, so that it stays on while the cluster is upgraded to the next.
     #[doc(hidden)]
     #[must_use]
-    pub fn requires_current_origins(&self) -> bool {
-        self.required_version() >= COMMAND_VERSION
+    pub fn requires_version(&self, version: u16) -> bool {
+        self.required_version() >= version
     }
 
     fn required_version(&self) -> u16 {
@@ -36,11 +37,11 @@ impl View {
 }
 
 impl Cluster {
-    /// On an origin: requires this version of all origins for good, if they all run it. Returns whether
-    /// it is required now.
+    /// On an origin: whether `version` is required. If not, it first requires this program's version of
+    /// all origins for good, if they all run it.
     #[doc(hidden)]
-    pub async fn require_current_origins(&self) -> bool {
-        let is_required = || self.inner.view().requires_current_origins();
+    pub async fn require_version(&self, version: u16) -> bool {
+        let is_required = || self.inner.view().requires_version(version);
         if is_required() {
             return true;
         }
@@ -52,8 +53,8 @@ impl Cluster {
             self.linearizable().await.map_err(|error| error.to_string())?;
             if self.origins_maybe_older().is_empty() {
                 bar_older_programs(&self.inner).await.map_err(|error| error.to_string())?;
-                let version = |_: Option<&_>| Some(COMMAND_VERSION.to_string().into());
-                self.change_shared(REQUIRED, version).await.map_err(|error| error.to_string())?;
+                let own = |_: Option<&_>| Some(COMMAND_VERSION.to_string().into());
+                self.change_shared(REQUIRED, own).await.map_err(|error| error.to_string())?;
             }
             Ok::<_, String>(())
         };

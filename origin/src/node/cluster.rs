@@ -11,6 +11,7 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use headwater_cluster::application::Application;
 use headwater_cluster::cluster::{Cluster, ClusterOptions, OpenError};
+use headwater_cluster::command::COMMAND_VERSION;
 use headwater_cluster::endpoint;
 use headwater_cluster::identity::Folder;
 
@@ -29,7 +30,7 @@ pub(super) async fn open(
     let cluster = Box::pin(open_on_some_port(config, options, rooms)).await?;
     if is_new {
         // It has no older version to go back to. If this fails, its first room does the same.
-        cluster.require_current_origins().await;
+        cluster.require_version(COMMAND_VERSION).await;
     }
     Ok(cluster)
 }

@@ -5,7 +5,7 @@ use headwater_media::id::{DiscontinuitySeq, Epoch};
 use quinn::VarInt;
 
 use super::*;
-use crate::command::{Claim, Role};
+use crate::command::{COMMAND_VERSION, Claim, Role};
 use crate::control::join::JoinError;
 use crate::control::messages::{JOIN_VERSION, JoinResponse, Request, Response};
 use crate::endpoint::{InboundQueues, refusal_of};
@@ -382,13 +382,18 @@ async fn an_older_relay_holds_no_batch_up_and_an_older_origin_is_shut_out_once_i
     let _fed = relay.send_hello(&nodes, Alpn::Control).await;
     assert!(cluster.inner.is_understood(&batch));
     let _member = origin.send_hello(&nodes, Alpn::Control).await;
-    assert!(!cluster.inner.is_understood(&batch) && !cluster.require_current_origins().await);
+    assert!(
+        !cluster.inner.is_understood(&batch) && !cluster.require_version(COMMAND_VERSION).await
+    );
     assert_eq!(cluster.origins_maybe_older(), [NodeId(9)]);
     assert_eq!(std::fs::read_to_string(&format).unwrap(), "1\n");
 
     let registry = cluster.inner.registry().unwrap();
     registry.disconnect(NodeId(9));
-    assert!(cluster.require_current_origins().await);
+    assert!(cluster.require_version(COMMAND_VERSION).await);
+    let view = cluster.inner.view();
+    assert!(view.requires_version(COMMAND_VERSION - 1), "earlier features stay on");
+    assert!(!view.requires_version(COMMAND_VERSION + 1));
     assert_eq!(std::fs::read_to_string(&format).unwrap(), "2\n", "older programs read only 1");
     let connection = origin.call(&nodes, Alpn::Control).await;
     // It is refused in the hello, or disconnected right after it.

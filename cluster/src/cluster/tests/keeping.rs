@@ -8,6 +8,7 @@ use openraft::Raft;
 use super::*;
 use crate::application::Application;
 use crate::cluster::Heritage;
+use crate::command::COMMAND_VERSION;
 use crate::id::{NodeId, WallTime};
 use crate::store::Store;
 use crate::transport::raft_client::RaftNetwork;
@@ -64,9 +65,11 @@ async fn this_version_is_required_only_once_the_data_folder_says_so() {
     let (cluster, folder) = (&nodes.clusters[0], nodes.clusters[0].inner.identity.folder());
     let (format, moved) = (folder.path().join("format"), folder.path().join("moved"));
     std::fs::rename(&format, &moved).unwrap();
-    assert!(!cluster.require_current_origins().await);
+    assert!(!cluster.require_version(COMMAND_VERSION).await);
     std::fs::rename(&moved, &format).unwrap();
-    assert!(cluster.require_current_origins().await && folder.bars_older_programs().unwrap());
+    assert!(
+        cluster.require_version(COMMAND_VERSION).await && folder.bars_older_programs().unwrap()
+    );
     nodes.close().await;
 }
 

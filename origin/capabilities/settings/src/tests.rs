@@ -7,6 +7,7 @@ mod storage;
 mod tokens;
 
 use headwater_access::Secret;
+use headwater_cluster::command::FIRST_REQUIRED_VERSION;
 use headwater_config::{Header, HttpUrl, List, Schema, Traits, Tree, section};
 use headwater_context::testing::{OPERATOR, TestNode};
 use serde_json::{Value, json};
@@ -140,7 +141,7 @@ impl Rig {
     /// Stores `count` shared values, named by `prefix` and a number from 0.
     async fn fill(&self, prefix: &str, count: usize, value: impl Fn(usize) -> Vec<u8>) {
         let cluster = &self.node.context.cluster;
-        assert!(cluster.require_current_origins().await);
+        assert!(cluster.require_version(FIRST_REQUIRED_VERSION).await);
         let values =
             (0..count).map(|number| (format!("{prefix}{number}"), Some(value(number).into())));
         let per_command = (128 << 10) / value(0).len();

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use headwater_cluster::cluster::ProposeError;
+use headwater_cluster::command::FIRST_REQUIRED_VERSION;
 use headwater_cluster::id::NodeId;
 use headwater_cluster::view::View;
 use headwater_config::json::Values;
@@ -98,7 +99,7 @@ impl SettingsService {
     /// The entry and its line in the audit log are one command.
     async fn commit(&self, change: &Change, read_index: u64) -> Outcome {
         let (cluster, _turn) = (&self.context.cluster, self.turn.lock().await);
-        if !cluster.require_current_origins().await {
+        if !cluster.require_version(FIRST_REQUIRED_VERSION).await {
             return Err(SettingsError::OlderNode("an origin is down, or".into()));
         }
         for attempt in 0..ATTEMPTS_MAX {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use headwater_access::{Action, Secret};
 use headwater_cluster::cluster::TokenError;
-use headwater_cluster::command::{NodeState, Role};
+use headwater_cluster::command::{COMMAND_VERSION, NodeState, Role};
 use headwater_cluster::id::NodeId;
 use headwater_cluster::state::JOIN_TOKEN_LIFE_MS_MAX;
 use headwater_cluster::view::View;
@@ -121,7 +121,8 @@ async fn status(site: Arc<Site>, call: Call) -> Result<Json<Status>, Problem> {
         fed_by: status.fed_by.map(|origin| origin.0),
         nodes: nodes.map(|node| ClusterNodeView { http: urls(node.id), node }).collect(),
     };
-    let may_have_older = app.cluster.role() == Role::Origin && !view.requires_current_origins();
+    let may_have_older =
+        app.cluster.role() == Role::Origin && !view.requires_version(COMMAND_VERSION);
     let older = if may_have_older { app.cluster.origins_maybe_older() } else { Vec::new() };
     Ok(Json(Status {
         cluster,

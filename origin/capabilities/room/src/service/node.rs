@@ -7,7 +7,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use headwater_access::{AccessRequest, Action, Protocol};
 use headwater_cluster::application::Application;
-use headwater_cluster::command::{NodeState, Role};
+use headwater_cluster::command::{FIRST_REQUIRED_VERSION, NodeState, Role};
 use headwater_cluster::id::{NodeId, WallTime};
 use headwater_cluster::view::View;
 use headwater_context::Context;
@@ -129,7 +129,7 @@ impl Node for Surroundings {
             view.node(*node).is_some_and(|record| record.state() != NodeState::Down)
         };
         let owner = view.stream(room).map(|record| record.claimant.node).filter(is_up);
-        owner.map(|node| node.0).or_else(|| match view.requires_current_origins() {
+        owner.map(|node| node.0).or_else(|| match view.requires_version(FIRST_REQUIRED_VERSION) {
             true => spread(room, &self.origins()),
             // The choice that older origins make.
             false => self.origins().first().copied(),
@@ -208,7 +208,7 @@ impl Node for Surroundings {
     }
 
     async fn all_origins_are_current(&self) -> bool {
-        self.context.cluster.require_current_origins().await
+        self.context.cluster.require_version(FIRST_REQUIRED_VERSION).await
     }
 
     fn receipt_seed(&self) -> Option<Vec<u8>> {

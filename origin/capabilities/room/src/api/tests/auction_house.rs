@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use headwater_access::signing::sign;
+use headwater_cluster::command::FIRST_REQUIRED_VERSION;
 use headwater_context::Capability as _;
 use headwater_context::meeting::{Clips, Events, KeptEvent, ReceiverId, Scenes, Undelivered};
 use headwater_context::testing::{NoRelays, TestNode};
@@ -53,7 +54,7 @@ impl AuctionHouse {
         let open_rooms = |data: &Path| Replicated(Arc::new(Replica::new(data.join("rooms"))));
         let (mut node, rooms) = TestNode::start_with(&[SCHEMA], &toml, open_rooms).await;
         node.apply_access_settings();
-        assert!(node.context.cluster.require_current_origins().await);
+        assert!(node.context.cluster.require_version(FIRST_REQUIRED_VERSION).await);
 
         let webhook = Arc::new(Webhook::default());
         let service = RoomService::new(
