@@ -17,7 +17,7 @@ const ALGORITHM: &str = "EdDSA";
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Signed {
     pub(crate) receipt: Receipt,
-    /// `None` for a refusal, and from an older origin.
+    /// `None` until an origin has signed it; for good for a refusal, and from an older origin.
     pub(crate) signature: Option<String>,
     /// The JSON of its entry's `private`.
     pub(crate) private: Option<String>,

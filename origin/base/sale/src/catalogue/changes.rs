@@ -9,7 +9,8 @@ use super::amount::AMOUNT_MAX;
 use super::{Listing, Mistake, text, times};
 
 /// What a PATCH names. `Some(None)` clears a member.
-// Postcard encodes it, so no field may be skipped or flattened. JSON goes through `read`.
+// The Raft log stores its fields by position, so it cannot gain, skip or flatten one. JSON goes
+// through `read`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Changes {
     pub title: Option<String>,

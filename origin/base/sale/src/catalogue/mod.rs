@@ -33,7 +33,7 @@ pub use self::times::UtcOffset;
 pub const LOTS_MAX: usize = 5_000;
 
 /// A lot as the catalogue describes it.
-// Postcard encodes it too, so no field may be skipped or flattened.
+// The Raft log and snapshots store its fields by position, so it cannot gain, skip or flatten one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Listing {
     /// The lot's name in the sale, such as `10A`: up to 64 characters, without `/`.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Increments, Source};
 
-/// How far back a clerk can retract.
+/// The rounds that are kept, and so how far back a clerk can retract. Older bids are only in the log.
 const ROUNDS_MAX: usize = 100;
 /// A bidder's earlier maximums that a retraction can return to.
 const EARLIER_MAXIMUMS_MAX: usize = 8;
@@ -39,6 +39,7 @@ struct Round {
     ask_before: Option<u64>,
 }
 
+/// Snapshots store its fields by position, so it cannot gain one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Bidding {
     /// Oldest first.
@@ -89,7 +90,7 @@ impl Bidding {
         self.history().next()
     }
 
-    /// Newest first.
+    /// The standing bids of the last [`ROUNDS_MAX`] rounds and the one before them, newest first.
     pub(super) fn history(&self) -> impl Iterator<Item = &StandingBid> {
         self.rounds.iter().rev().flat_map(|round| round.bids.iter().rev()).chain(&self.base)
     }

@@ -46,7 +46,7 @@ impl Sale {
             bidder.token.get_or_insert_default();
             bidder.has_bid = true;
         }
-        self.answer_for_maximums(&bid.lot, cause, journal);
+        self.play_round(&bid.lot, cause, journal);
         Ok(Accepted { seq, amount: Some(amount) })
     }
 
@@ -127,8 +127,8 @@ impl Sale {
         here.saturating_add(self.commitment_of(&bid.paddle, Some(&bid.lot)))
     }
 
-    /// Lets the bid in `cause` stand, and has the house bid for the maximums, if the lot is open.
-    pub(super) fn answer_for_maximums(&mut self, name: &str, cause: Cause, journal: &mut Journal) {
+    /// On an open lot: lets the bid in `cause` stand, and has the house answer for the maximums.
+    pub(super) fn play_round(&mut self, name: &str, cause: Cause, journal: &mut Journal) {
         let Some(lot) = self.lots.get_mut(name).filter(|lot| lot.is_open()) else { return };
         let before = lot.bidding.leading().cloned();
         let answers = lot.bidding.play(cause, lot.prices(&self.terms), journal.seq);
@@ -167,7 +167,7 @@ impl Sale {
         };
         lot.book_revision = own;
         paddles.iter().for_each(|paddle| self.involve(name, paddle, own));
-        self.answer_for_maximums(name, Cause::Clerk, journal);
+        self.play_round(name, Cause::Clerk, journal);
         Ok(own)
     }
 }

@@ -210,8 +210,8 @@ impl LotAction {
     }
 }
 
-/// A lot as a command has left it, before the house answers. The members are those of a
-/// [`SaleLotView`](super::SaleLotView).
+/// A lot as a command has left it, before the house answers. Its members mean what those of a
+/// [`SaleLotView`](super::SaleLotView) do. It never gains one when that does.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct LotEntry {
     pub(super) action: LotAction,

@@ -58,7 +58,8 @@ pub struct SaleLot {
     pub listed: u64,
     /// The entry that last changed what only clerks see.
     pub book_revision: u64,
-    /// Each paddle that has taken part, with the entry that last changed its standing.
+    /// Each paddle that has taken part, with the entry that last changed its standing. Secret, since it
+    /// has those with only a maximum too.
     pub parties: BTreeMap<String, u64>,
 }
 

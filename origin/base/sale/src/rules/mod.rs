@@ -163,7 +163,7 @@ impl Sale {
             leader.iter().chain(&new_leader).for_each(|paddle| self.involve(name, paddle, seq));
         }
         self.move_current(name, command, seq);
-        self.answer_for_maximums(name, Cause::Clerk, journal);
+        self.play_round(name, Cause::Clerk, journal);
         Ok(seq)
     }
 

@@ -145,7 +145,7 @@ impl Listening {
                 Some(answered) = pending.next() => {
                     let (answer, renewed): Answered = answered;
                     if let Some(visitor) = renewed {
-                        self.listener.serve(&visitor);
+                        self.listener.set_visitor(&visitor);
                         self.visitor = visitor.into();
                     }
                     outgoing.push(Message::text(answer));

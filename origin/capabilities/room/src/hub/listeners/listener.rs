@@ -48,7 +48,7 @@ impl Listener {
     ) -> Result<Self, Denial> {
         let slot = hub.shares.take(Some(&visitor.client))?;
         let mut listener = Self::open(hub, &visitor.client.room, after, slot)?;
-        listener.serve(visitor);
+        listener.set_visitor(visitor);
         Ok(listener)
     }
 
@@ -70,7 +70,7 @@ impl Listener {
     }
 
     /// From now on it gets the sealed messages for `visitor`, whose standings come first.
-    pub(crate) fn serve(&mut self, visitor: &Visitor) {
+    pub(crate) fn set_visitor(&mut self, visitor: &Visitor) {
         self.confidant = Confidant::of(visitor);
     }
 

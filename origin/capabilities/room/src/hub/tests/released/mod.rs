@@ -1,7 +1,7 @@
 //! One day in a room, held against what the last release wrote and said for it.
 //!
 //! `bytes.txt` has what is stored or passed between nodes, of which no byte may change. `messages.txt`
-//! has what clients get, which may gain members.
+//! has what clients get, which may gain members. Neither file is ever edited: a new format gets a new day.
 
 mod day;
 mod script;
@@ -34,8 +34,13 @@ async fn played() -> Script {
 async fn batches_entries_snapshots_and_calls_keep_their_bytes() {
     let found = played().await.bytes;
     let released: Vec<_> = include_str!("bytes.txt").lines().collect();
-    for (found, released) in found.iter().zip(&released) {
-        assert_eq!(found, released, "see \"To add a member to a lot\" in docs/ARCHITECTURE.md");
+    for (line, (found, released)) in (1..).zip(found.iter().zip(&released)) {
+        assert!(
+            found == released,
+            "a stored format has changed, so released data would no longer open. Leave bytes.txt as it \
+             is, and see \"To add a member to a lot\" in docs/ARCHITECTURE.md.\n\
+             line {line} was {released}\nand is now {found}"
+        );
     }
     assert_eq!(found.len(), released.len());
 }
