@@ -6,7 +6,7 @@ import { assertTone, breaksIn, frameChecksums } from '../lib/frames.mjs';
 import { startNode } from '../lib/node.mjs';
 import { Program } from '../lib/processes.mjs';
 import { download, downloadText, ffmpeg, scratchFolder, send } from '../lib/services.mjs';
-import { until } from '../lib/wait.mjs';
+import { OUT, until } from '../lib/wait.mjs';
 
 const folder = scratchFolder();
 const PLACES = ['origin', 'relay'];
@@ -92,6 +92,15 @@ async function byRecording() {
   await assertWhole(origin.url + recording.download);
   await assertTone(`-i ${origin.url}${recording.download}`, 440);
 }
+
+test('the console says which cameras sleep, and why', async () => {
+  const page = await open(fixture.browser, 'asleep-console', `${fixture.origin.url}/#/sources`);
+  const pills = page.getByText('Asleep', { exact: true });
+  await until('all are shown asleep', async () => (await pills.count()) === STREAMS.length);
+  assert.match(await page.locator('main').innerText(), /waits for a keyframe, since .* ready_sources = 0/);
+  await page.screenshot({ path: `${OUT}/asleep-console.png` });
+  await page.context().close();
+});
 
 test('every first viewer, and a recording, gets whole video from the next keyframe on', async () => {
   const { sources } = await fixture.origin.api('/api/v1/sources');

@@ -193,6 +193,13 @@ fn check(config: &Tree, findings: &mut Findings) {
         let is_ignored = is_used && config.cluster.role == NodeRole::Relay;
         findings.warn_if(is_ignored, key, "has no effect on a relay: move it to the origins");
     }
+    let limits = config.section::<SourceLimits>();
+    let has_own_share = limits.dormant_memory_share != SourceLimits::default().dormant_memory_share;
+    findings.warn_if(
+        has_own_share && limits.ready_sources != ReadySources::Auto,
+        "limits.dormant_memory_share",
+        "has no effect while ready_sources is a number: set that to \"auto\"",
+    );
 }
 
 fn remotes(pulls: &[Pull], pushes: &[Push], findings: &mut Findings) {
@@ -227,6 +234,16 @@ fn remotes(pulls: &[Pull], pushes: &[Push], findings: &mut Findings) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_share_beside_a_number_of_ready_sources_gets_a_warning() {
+        let is_warned = |limits: &str| {
+            let config = Tree::parse(&[SCHEMA], &format!("[limits]\n{limits}")).unwrap();
+            config.warnings().iter().any(|warning| warning.contains("dormant_memory_share"))
+        };
+        assert!(is_warned("ready_sources = 5\ndormant_memory_share = 5"));
+        assert!(!is_warned("ready_sources = 5") && !is_warned("dormant_memory_share = 5"));
+    }
 
     #[test]
     fn ready_sources_is_auto_or_a_number() {

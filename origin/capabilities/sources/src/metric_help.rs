@@ -11,6 +11,10 @@ pub const METRICS: &[(&str, &str)] = &[
         "What dormant sources may hold; beyond it, sources sleep.",
     ),
     (
+        "headwater_dormant_sources_wanted_bytes",
+        "What unused sources would hold if none slept for lack of memory.",
+    ),
+    (
         "headwater_ingest_switches_total",
         "Times that a publisher which stood by took its stream over, by role.",
     ),

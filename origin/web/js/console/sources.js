@@ -79,6 +79,11 @@ function statusOf({ direction, entry, connections }) {
   const causes = [...new Set(texts)];
   if (troubled.some(({ state }) => state !== 'connected')) return { label: 'Failing', tone: 'bad', causes };
   if (connected.length === 0) return { label: 'Connecting', tone: 'busy', causes };
+  const sleepReason = connected.find(({ sleep_reason }) => sleep_reason)?.sleep_reason;
+  if (sleepReason) {
+    const cause = `Its first viewer waits for a keyframe, since ${sleepReason}`;
+    return { label: 'Asleep', tone: 'warn', causes: [...causes, cause] };
+  }
   return { label: 'Connected', tone: causes.length > 0 ? 'warn' : 'good', causes };
 }
 

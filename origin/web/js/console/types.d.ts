@@ -159,6 +159,7 @@ export interface Connection {
   stream: string;
   state: string;
   problem: string | null;
+  sleep_reason?: string | null;
 }
 
 export type Value = string | string[] | number | boolean | null | undefined;

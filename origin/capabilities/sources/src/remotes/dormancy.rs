@@ -33,8 +33,8 @@ enum SleepReason {
         "the node has more sources than [limits] ready_sources = {0}: raise that, or set it to \"auto\""
     )]
     Count(u32),
-    #[error("{0}")]
-    Memory(Shortage),
+    #[error("{shortage}. All unused sources now fit into a share of {enough_percent}")]
+    Memory { shortage: Shortage, enough_percent: u64 },
 }
 
 /// The memory that a node's dormant sources share.
@@ -45,15 +45,34 @@ pub(super) struct DormantMemory {
 }
 
 impl DormantMemory {
-    /// See [`Budget::request`]. All sources together get `percent` of the machine's memory.
-    fn request(&self, stream: &StreamName, demand: Demand, percent: u32) -> Result<(), Shortage> {
+    /// Why an unused source must sleep, if it must. It is one of `count`, and unused for `unused`.
+    fn decide(
+        &self,
+        stream: &StreamName,
+        demand: Demand,
+        limits: &SourceLimits,
+        count: usize,
+        unused: Duration,
+    ) -> Option<SleepReason> {
         let now = Instant::now();
         let machine_bytes = self.machine.lock().bytes(memory::usable_bytes, now);
-        let limit = machine_bytes / 100 * u64::from(percent);
+        let percent_bytes = (machine_bytes / 100).max(1);
+        let limit = match limits.ready_sources {
+            ReadySources::Auto => percent_bytes * u64::from(limits.dormant_memory_share),
+            // The budget then only adds up what the dormant sources hold.
+            ReadySources::UpTo(_) => u64::MAX,
+        };
+        metrics::gauge!("headwater_dormant_sources_limit_bytes")
+            .set(limit.min(machine_bytes) as f64);
+        if let Some(reason) = sleep_by_count(limits.ready_sources, count, unused) {
+            self.release(stream);
+            return Some(reason);
+        }
         let mut budget = self.budget.lock();
         let answer = budget.request(stream, demand, limit, now);
         record(&budget);
-        answer
+        let enough_percent = budget.wanted().div_ceil(percent_bytes);
+        answer.err().map(|shortage| SleepReason::Memory { shortage, enough_percent })
     }
 
     fn release(&self, stream: &StreamName) {
@@ -66,7 +85,7 @@ impl DormantMemory {
 
 fn record(budget: &Budget) {
     metrics::gauge!("headwater_dormant_sources_bytes").set(budget.held() as f64);
-    metrics::gauge!("headwater_dormant_sources_limit_bytes").set(budget.limit() as f64);
+    metrics::gauge!("headwater_dormant_sources_wanted_bytes").set(budget.wanted() as f64);
 }
 
 /// How a source's stream is used.
@@ -112,18 +131,21 @@ impl Usage {
 
         let stream = broadcast.name();
         let memory = &sources.dormant_memory;
-        let sleep_reason = if is_dormant && limits.ready_sources == ReadySources::Auto {
+        let sleep_reason = if is_dormant {
             let demand = Demand { footprint: Footprint::of(broadcast), last_use: self.last_use };
-            let answer = memory.request(stream, demand, limits.dormant_memory_share);
-            answer.err().map(SleepReason::Memory)
+            memory.decide(stream, demand, &limits, count, unused)
         } else {
             memory.release(stream);
             sleep_by_count(limits.ready_sources, count, unused)
         };
-        if let Some(SleepReason::Memory(reason)) = sleep_reason
-            && self.sleep_reason.is_none()
-        {
-            tracing::info!(%stream, %reason, "a source is asleep");
+        match (self.sleep_reason, sleep_reason) {
+            (None, Some(reason @ SleepReason::Memory { .. })) => {
+                tracing::info!(%stream, %reason, "a source is asleep");
+            }
+            (Some(SleepReason::Memory { .. }), None) => {
+                tracing::info!(%stream, "a source is no longer asleep");
+            }
+            _ => {}
         }
         self.sleep_reason = sleep_reason;
         broadcast.set_asleep(sleep_reason.is_some());
@@ -184,5 +206,22 @@ mod tests {
         assert_eq!(sleep_by_count(ready, 33, SLEEP_AFTER), None);
         assert_eq!(sleep_by_count(ready, 32, Duration::MAX), None);
         assert_eq!(sleep_by_count(ReadySources::Auto, 100_000, Duration::MAX), None);
+    }
+
+    #[test]
+    fn with_a_number_of_ready_sources_the_share_puts_none_to_sleep_and_memory_is_still_counted() {
+        let memory = DormantMemory::default();
+        let footprint = Footprint { bytes: 1_000, is_measured: true };
+        let demand = Demand { footprint, last_use: None };
+        let decide = |ready_sources| {
+            let limits =
+                SourceLimits { dormant_memory_share: 0, ready_sources, ..SourceLimits::default() };
+            let reason = memory.decide(&"cam".parse().unwrap(), demand, &limits, 9, Duration::MAX);
+            (reason, memory.budget.lock().held())
+        };
+        assert_eq!(decide(ReadySources::UpTo(9)), (None, 1_000));
+        assert_eq!(decide(ReadySources::UpTo(8)), (Some(SleepReason::Count(8)), 0));
+        let (reason, held) = decide(ReadySources::Auto);
+        assert!(reason.unwrap().to_string().ends_with("fit into a share of 1") && held == 0);
     }
 }

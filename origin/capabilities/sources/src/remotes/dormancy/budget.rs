@@ -31,7 +31,7 @@ pub(super) struct Demand {
 /// Why a source cannot be dormant. Sizes are in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Shortage {
-    needed: u64,
+    needed: Footprint,
     held: u64,
     limit: u64,
 }
@@ -39,13 +39,20 @@ pub(super) struct Shortage {
 impl fmt::Display for Shortage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mebibytes = |bytes: u64| bytes as f64 / f64::from(1 << 20);
-        let [needed, held, limit] = [self.needed, self.held, self.limit].map(mebibytes);
+        let [needed, held, limit] = [self.needed.bytes, self.held, self.limit].map(mebibytes);
+        if !self.needed.is_measured {
+            return write!(
+                f,
+                "its size is not known before its second keyframe, and the {needed:.1} MiB that it \
+                 counts as until then do not fit into [limits] dormant_memory_share"
+            );
+        }
         write!(
             f,
             "it needs {needed:.1} MiB to be dormant, and other sources hold {held:.1} of the \
              {limit:.1} MiB that [limits] dormant_memory_share allows"
         )?;
-        if self.held + self.needed > self.limit {
+        if self.held + self.needed.bytes > self.limit {
             return f.write_str(": raise that");
         }
         let minutes = RETURN_AFTER.as_secs() / 60;
@@ -84,6 +91,8 @@ pub(super) struct Budget {
     limit: u64,
     /// The sum of [`Account::held`].
     held: u64,
+    /// What all would hold if none slept.
+    wanted: u64,
     planned_at: Option<Instant>,
 }
 
@@ -92,8 +101,8 @@ impl Budget {
         self.held
     }
 
-    pub(super) fn limit(&self) -> u64 {
-        self.limit
+    pub(super) fn wanted(&self) -> u64 {
+        self.wanted
     }
 
     /// Asks whether a source may be dormant. Each repeats that for as long as it is unused.
@@ -111,11 +120,13 @@ impl Budget {
         match self.accounts.get_mut(stream) {
             Some(account) => {
                 self.held -= account.held();
+                self.wanted -= account.demand.footprint.bytes;
                 account.demand = demand;
                 self.held += account.held();
             }
             None => self.open(stream, demand),
         }
+        self.wanted += demand.footprint.bytes;
         if self.planned_at.is_none_or(|at| now >= at + PLAN_INTERVAL) {
             self.planned_at = Some(now);
             self.plan(now);
@@ -123,13 +134,14 @@ impl Budget {
         if self.accounts.get(stream).is_some_and(|account| account.state == State::Dormant) {
             return Ok(());
         }
-        Err(Shortage { needed: demand.footprint.bytes, held: self.held, limit })
+        Err(Shortage { needed: demand.footprint, held: self.held, limit })
     }
 
     /// Forgets a source that is in use or disconnected. Returns whether it was known.
     pub(super) fn release(&mut self, stream: &StreamName) -> bool {
         let Some(account) = self.accounts.remove(stream) else { return false };
         self.held -= account.held();
+        self.wanted -= account.demand.footprint.bytes;
         true
     }
 

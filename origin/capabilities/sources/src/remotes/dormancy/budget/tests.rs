@@ -112,6 +112,7 @@ fn sources_that_start_together_stay_within_the_limit_and_are_dormant_once_measur
         node.set(name, 16).footprint.is_measured = false;
     }
     assert_eq!(node.asleep(), ["c", "d"]);
+    assert!(node.request("c").unwrap_err().to_string().starts_with("its size is not known"));
     for name in names {
         node.set(name, 10);
     }
@@ -154,7 +155,7 @@ fn evicted_sources_return_as_far_as_room_has_lasted() {
     assert_eq!(node.asleep_after(RETURN_AFTER.as_secs() - 1), ["b", "c"]);
     assert!(node.request("b").unwrap_err().to_string().ends_with("90 % for 5 minutes"));
     assert_eq!(node.asleep_after(3), ["c"]);
-    assert_eq!(node.budget.held(), 60 * MIB);
+    assert_eq!((node.budget.held(), node.budget.wanted()), (60 * MIB, 125 * MIB));
 }
 
 #[test]
