@@ -21,6 +21,10 @@ pub const COMMAND_VERSION: u16 = 6;
 #[doc(hidden)]
 pub const FIRST_REQUIRED_VERSION: u16 = 6;
 
+/// The version that brought the second rules of a sale, and sales that are stored by name.
+#[doc(hidden)]
+pub const NAMED_SALES_VERSION: u16 = 7;
+
 /// A node's role in the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Role {

@@ -9,6 +9,7 @@
 pub mod catalogue;
 mod refusal;
 mod rules;
+mod stored;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 mod update;

@@ -7,22 +7,40 @@ use serde_json::{Map, Value};
 
 use super::amount::AMOUNT_MAX;
 use super::{Listing, Mistake, text, times};
+use crate::stored::{by_name, clearable, clearable_by_name};
 
 /// What a PATCH names. `Some(None)` clears a member.
-// The Raft log stores its fields by position, so it cannot gain, skip or flatten one. JSON goes
-// through `read`.
+// Stored by position: see `stored` to add a field. The API's JSON goes through `read`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Changes {
     pub title: Option<String>,
+    #[serde(with = "clearable")]
     pub description: Option<Option<String>>,
+    #[serde(with = "clearable")]
     pub image: Option<Option<String>>,
+    #[serde(with = "clearable")]
     pub estimate_low: Option<Option<u64>>,
+    #[serde(with = "clearable")]
     pub estimate_high: Option<Option<u64>>,
+    #[serde(with = "clearable")]
     pub start: Option<Option<u64>>,
+    #[serde(with = "clearable")]
     pub reserve: Option<Option<u64>>,
+    #[serde(with = "clearable")]
     pub opens_at: Option<Option<u64>>,
+    #[serde(with = "clearable")]
     pub closes_at: Option<Option<u64>>,
     pub buyer: Option<String>,
+    #[serde(default, with = "by_name")]
+    pub images: Option<Vec<String>>,
+    #[serde(default, with = "clearable_by_name")]
+    pub condition: Option<Option<String>>,
+    #[serde(default, with = "clearable_by_name")]
+    pub quantity: Option<Option<u32>>,
+    #[serde(default, with = "clearable_by_name")]
+    pub unit: Option<Option<String>>,
+    #[serde(default, with = "clearable_by_name")]
+    pub extend_group: Option<Option<String>>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -87,6 +105,11 @@ impl Changes {
         change(&mut listing.reserve, self.reserve.as_ref());
         change(&mut listing.opens_at, self.opens_at.as_ref());
         change(&mut listing.closes_at, self.closes_at.as_ref());
+        change(&mut listing.images, self.images.as_ref());
+        change(&mut listing.condition, self.condition.as_ref());
+        change(&mut listing.quantity, self.quantity.as_ref());
+        change(&mut listing.unit, self.unit.as_ref());
+        change(&mut listing.extend_group, self.extend_group.as_ref());
     }
 
     pub(super) fn set(&mut self, name: &str, value: &Value) -> Result<(), Mistake> {

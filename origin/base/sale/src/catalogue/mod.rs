@@ -28,12 +28,13 @@ pub use self::results::{Dialect, ResultRow, write_results};
 pub use self::spreadsheet::read_csv;
 pub use self::text::is_printable;
 pub use self::times::UtcOffset;
+use crate::stored::by_name;
 
 /// Maximum number of lots in a catalogue.
 pub const LOTS_MAX: usize = 5_000;
 
 /// A lot as the catalogue describes it.
-// The Raft log and snapshots store its fields by position, so it cannot gain, skip or flatten one.
+// Stored by position: see `stored` to add a field.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Listing {
     /// The lot's name in the sale, such as `10A`: up to 64 characters, without `/`.
@@ -56,9 +57,45 @@ pub struct Listing {
     pub opens_at: Option<u64>,
     /// When the lot closes by itself, in milliseconds since 1970.
     pub closes_at: Option<u64>,
+    /// All photos of a lot that has several. The first is `image`.
+    #[serde(default, with = "by_name")]
+    #[schemars(with = "Vec<String>")]
+    pub images: Vec<String>,
+    /// The condition report: up to 4,000 characters, with line breaks.
+    #[serde(default, with = "by_name")]
+    #[schemars(with = "Option<String>")]
+    pub condition: Option<String>,
+    /// The number of items. Without `unit` it only describes the lot.
+    #[serde(default, with = "by_name")]
+    #[schemars(with = "Option<u32>")]
+    pub quantity: Option<u32>,
+    /// What the lot has `quantity` of, such as `head`. Its amounts are then for one of these.
+    #[serde(default, with = "by_name")]
+    #[schemars(with = "Option<String>")]
+    pub unit: Option<String>,
+    /// A late bid on a timed lot extends all lots with the same name here.
+    #[serde(default, with = "by_name")]
+    #[schemars(with = "Option<String>")]
+    pub extend_group: Option<String>,
 }
 
 impl Listing {
+    /// All its photos.
+    #[must_use]
+    pub fn photos(&self) -> Vec<String> {
+        if self.images.is_empty() {
+            self.image.iter().cloned().collect()
+        } else {
+            self.images.clone()
+        }
+    }
+
+    /// The number by which its amounts are multiplied.
+    #[must_use]
+    pub fn units(&self) -> u64 {
+        self.unit.as_ref().and(self.quantity).map_or(1, u64::from)
+    }
+
     /// Checks that the estimates and the times are in order.
     pub fn check(&self) -> Result<(), Mistake> {
         if self.estimate_low.zip(self.estimate_high).is_some_and(|(low, high)| low > high) {

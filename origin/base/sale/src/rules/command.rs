@@ -91,7 +91,7 @@ pub enum Command {
     Bid(Bid),
     Lot(String, LotCommand),
     /// One lot of a `List`, as its entry has it.
-    ListAt(Listing, usize),
+    ListAt(Box<Listing>, usize),
     /// What a clerk says of a bidder.
     Enter {
         paddle: String,
@@ -105,10 +105,8 @@ impl Command {
     pub(super) fn typed_paddle(&mut self) -> Option<&mut String> {
         match self {
             Self::Bid(Bid { paddle, .. }) | Self::Enter { paddle, .. } => Some(paddle),
-            Self::Lot(
-                _,
-                LotCommand::Close { buyer, .. } | LotCommand::Edit(Changes { buyer, .. }),
-            ) => buyer.as_mut(),
+            Self::Lot(_, LotCommand::Close { buyer, .. }) => buyer.as_mut(),
+            Self::Lot(_, LotCommand::Edit(changes)) => changes.buyer.as_mut(),
             _ => None,
         }
     }
@@ -116,7 +114,7 @@ impl Command {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LotCommand {
-    Edit(Changes),
+    Edit(Box<Changes>),
     Open,
     Ask(u64),
     Warn,

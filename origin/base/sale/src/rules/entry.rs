@@ -105,6 +105,16 @@ pub(super) struct ListingEntry {
     start: Option<u64>,
     opens_at: Option<u64>,
     closes_at: Option<u64>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    images: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    condition: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    quantity: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unit: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    extend_group: Option<String>,
 }
 
 impl ListingEntry {
@@ -120,6 +130,11 @@ impl ListingEntry {
             start: listing.start,
             opens_at: listing.opens_at,
             closes_at: listing.closes_at,
+            images: listing.images,
+            condition: listing.condition,
+            quantity: listing.quantity,
+            unit: listing.unit,
+            extend_group: listing.extend_group,
         }
     }
 
@@ -135,6 +150,11 @@ impl ListingEntry {
             reserve,
             opens_at: self.opens_at,
             closes_at: self.closes_at,
+            images: self.images,
+            condition: self.condition,
+            quantity: self.quantity,
+            unit: self.unit,
+            extend_group: self.extend_group,
         }
     }
 }

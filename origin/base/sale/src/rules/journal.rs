@@ -131,7 +131,7 @@ impl<'a> Journal<'a> {
         let mut entry = LotEntry::of(command, lot, terms);
         let mut private = None;
         if let LotCommand::Edit(changes) = command {
-            entry.changes = Some(Changes { reserve: None, ..changes.clone() }.describe());
+            entry.changes = Some(Changes { reserve: None, ..Changes::clone(changes) }.describe());
             private = changes.reserve.map(|reserve| to_json(&Reserve { reserve }));
         }
         self.write(Entry::Lot(Box::new(entry)), private)

@@ -164,7 +164,7 @@ fn command_of(entry: Entry, private: Option<&Value>) -> Option<Command> {
         Entry::List(listed) => {
             let reserve = read(private).and_then(|Reserve { reserve }| reserve);
             let position = listed.position;
-            Command::ListAt(listed.into_listing(reserve), position)
+            Command::ListAt(Box::new(listed.into_listing(reserve)), position)
         }
         Entry::Register => {
             let Registration { paddle, identity } = read(private)?;
@@ -210,7 +210,7 @@ fn lot_command_of(entry: LotEntry, private: Option<&Value>) -> Option<LotCommand
         LotAction::Edit => {
             let changes = Changes::read(&entry.changes?.into()).ok()?;
             let reserve = read(private).map(|Reserve { reserve }| reserve);
-            LotCommand::Edit(Changes { reserve, ..changes })
+            LotCommand::Edit(Box::new(Changes { reserve, ..changes }))
         }
         LotAction::Open => LotCommand::Open,
         LotAction::Ask => LotCommand::Ask(entry.minimum),

@@ -62,6 +62,17 @@ pub struct SaleLotView {
     pub title: String,
     description: Option<String>,
     image: Option<String>,
+    /// All photos. The first is `image`.
+    #[serde(default)]
+    images: Vec<String>,
+    /// The condition report.
+    condition: Option<String>,
+    /// The number of items. Without `unit` it only describes the lot.
+    pub quantity: Option<u32>,
+    /// If it is set, bids, estimates and the reserve are for one such unit of `quantity`.
+    pub unit: Option<String>,
+    /// A late bid extends all timed lots with the same name here.
+    extend_group: Option<String>,
     estimate_low: Option<u64>,
     pub estimate_high: Option<u64>,
     pub currency: String,
@@ -170,6 +181,11 @@ impl SaleLotView {
             reserve: self.book.as_ref().and_then(|book| book.reserve),
             opens_at: self.opens_at,
             closes_at: self.closes_at,
+            images: if self.images.len() > 1 { self.images.clone() } else { Vec::new() },
+            condition: self.condition.clone(),
+            quantity: self.quantity,
+            unit: self.unit.clone(),
+            extend_group: self.extend_group.clone(),
         }
     }
 }
@@ -187,6 +203,11 @@ impl SaleLot {
             title: listing.title,
             description: listing.description,
             image: listing.image,
+            images: self.listing.photos(),
+            condition: listing.condition,
+            quantity: listing.quantity,
+            unit: listing.unit,
+            extend_group: listing.extend_group,
             estimate_low: listing.estimate_low,
             estimate_high: listing.estimate_high,
             currency: terms.currency.clone(),

@@ -102,7 +102,7 @@ impl Step {
     pub fn command(&self, sale: &Sale, last_seq: u64) -> Command {
         let Self(lot, act) = self;
         let on_lot = |command| Command::Lot((*lot).to_owned(), command);
-        let edit = |changes| on_lot(LotCommand::Edit(changes));
+        let edit = |changes| on_lot(LotCommand::Edit(Box::new(changes)));
         let identity_with = |limit| Identity { limit, ..Identity::default() };
         match act.clone() {
             Act::Bid(paddle, source, amount, sender) => {

@@ -140,6 +140,13 @@ pub trait Node: Send + Sync + 'static {
         false
     }
 
+    /// On an origin: like [`Self::all_origins_are_current`], for the version that brought the second
+    /// rules of a sale. Once it is true, the origins cannot go back to an earlier one.
+    #[doc(hidden)]
+    async fn require_newest_rules(&self) -> bool {
+        false
+    }
+
     /// On an origin: 32 secret bytes that all origins have, from which the key for receipts comes.
     #[doc(hidden)]
     fn receipt_seed(&self) -> Option<Vec<u8>> {

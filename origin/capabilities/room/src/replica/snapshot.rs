@@ -2,20 +2,33 @@
 //!
 //! It is the postcard of [`Rooms`]. If there is more to say, the byte 2 follows, the rules' extension,
 //! and what is unwritten; or the byte 3, those two, and the sales. Released versions read the first part alone.
+//! Once all origins know the newest rules, it is the byte 4, what is unwritten, and [`Named`] as JSON.
 
+use std::borrow::Cow;
 use std::io::{self, Read};
 use std::path::Path;
+
+use serde::{Deserialize, Serialize};
 
 use super::logs::{Logs, Unwritten};
 use crate::disk::{Disk as _, Folder, file_of};
 use crate::entry::Head;
-use crate::rules::{Effects, Rooms, Sales, UnknownFormat, timing};
+use crate::rules::{Effects, Extension, Rooms, Sales, UnknownFormat, timing};
 
 const FORMAT: u8 = 2;
 const FORMAT_WITH_SALES: u8 = 3;
+const FORMAT_WITH_NAMES: u8 = 4;
+
+/// What is stored by name, so that it can gain members.
+#[derive(Serialize, Deserialize)]
+struct Named<'a> {
+    extension: Option<Cow<'a, Extension>>,
+    sales: Cow<'a, Sales>,
+}
 
 pub(super) fn encode(rooms: &Rooms, unwritten: &Unwritten) -> Vec<u8> {
     let encoded = match rooms.extension() {
+        _ if rooms.has_newest_rules => return encode_with_names(rooms, unwritten),
         extension if !rooms.sales().is_empty() => {
             postcard::to_stdvec(&(rooms, FORMAT_WITH_SALES, extension, unwritten, rooms.sales()))
         }
@@ -25,6 +38,16 @@ pub(super) fn encode(rooms: &Rooms, unwritten: &Unwritten) -> Vec<u8> {
     };
     // Encoding into memory does not fail.
     encoded.unwrap_or_default()
+}
+
+fn encode_with_names(rooms: &Rooms, unwritten: &Unwritten) -> Vec<u8> {
+    let extension = rooms.extension().map(Cow::Borrowed);
+    let named = Named { extension, sales: Cow::Borrowed(rooms.sales()) };
+    // Encoding into memory does not fail, and the keys of all maps are texts or numbers.
+    let mut snapshot =
+        postcard::to_stdvec(&(rooms, FORMAT_WITH_NAMES, unwritten)).unwrap_or_default();
+    snapshot.append(&mut serde_json::to_vec(&named).unwrap_or_default());
+    snapshot
 }
 
 pub(super) fn decode(snapshot: &[u8]) -> io::Result<(Rooms, Unwritten)> {
@@ -39,6 +62,12 @@ pub(super) fn decode(snapshot: &[u8]) -> io::Result<(Rooms, Unwritten)> {
             (postcard::from_bytes(rest).map_err(io::Error::other)?, Sales::default())
         }
         [FORMAT_WITH_SALES, rest @ ..] => postcard::from_bytes(rest).map_err(io::Error::other)?,
+        [FORMAT_WITH_NAMES, rest @ ..] => {
+            let (unwritten, json) = postcard::take_from_bytes(rest).map_err(io::Error::other)?;
+            let Named { extension, sales } = serde_json::from_slice(json)?;
+            rooms.has_newest_rules = true;
+            ((extension.map(Cow::into_owned), unwritten), sales.into_owned())
+        }
         _ => return Err(io::Error::new(io::ErrorKind::Unsupported, UnknownFormat)),
     };
     rooms.complete(extension, sales);

@@ -32,6 +32,7 @@ impl Applying<'_> {
             state.extension = Some(Extension::default());
             state.schedule = Schedule::default();
         }
+        state.has_newest_rules |= batch.has_newest_rules;
         timing::prepare_schedule(state);
         let effects = Effects { has_older_format: state.extension.is_none(), ..Effects::default() };
         let mut applying = Applying { state, effects };

@@ -1,7 +1,8 @@
 //! What the cluster commits for the rooms, and its encoding.
 //!
 //! A batch without notes is the postcard of its operations. One with notes begins with a zero, which
-//! is otherwise a whole, empty batch, and its format.
+//! is otherwise a whole, empty batch, and its format. Format 3 has the layout of format 2, and says
+//! that all origins know the newest rules.
 
 use std::collections::BTreeSet;
 
@@ -11,12 +12,15 @@ use super::Operation;
 use crate::entry::Head;
 
 const FORMAT_WITH_NOTES: u8 = 2;
+const FORMAT_WITH_NEWEST_RULES: u8 = 3;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Batch {
     pub(crate) operations: Vec<Operation>,
     /// `None` while some origin may not know notes.
     pub(crate) notes: Option<Vec<Note>>,
+    /// All origins know the second rules of a sale, and values that are stored by name. Needs `notes`.
+    pub(crate) has_newest_rules: bool,
 }
 
 /// What an origin tells the rules on its own account. A note has no receipt, and may come twice.
@@ -43,20 +47,26 @@ pub(crate) struct UnknownFormat;
 
 impl Batch {
     pub(crate) fn encode(&self) -> postcard::Result<Vec<u8>> {
-        match &self.notes {
-            Some(notes) => {
-                postcard::to_extend(&(&self.operations, notes), vec![0, FORMAT_WITH_NOTES])
-            }
-            None => postcard::to_stdvec(&self.operations),
-        }
+        let Some(notes) = &self.notes else { return postcard::to_stdvec(&self.operations) };
+        let format =
+            if self.has_newest_rules { FORMAT_WITH_NEWEST_RULES } else { FORMAT_WITH_NOTES };
+        postcard::to_extend(&(&self.operations, notes), vec![0, format])
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, UnknownFormat> {
         let decoded = match bytes {
-            [0, FORMAT_WITH_NOTES, rest @ ..] => postcard::from_bytes(rest)
-                .map(|(operations, notes)| Self { operations, notes: Some(notes) }),
+            [0, format @ (FORMAT_WITH_NOTES | FORMAT_WITH_NEWEST_RULES), rest @ ..] => {
+                let has_newest_rules = *format == FORMAT_WITH_NEWEST_RULES;
+                postcard::from_bytes(rest).map(|(operations, notes)| Self {
+                    operations,
+                    notes: Some(notes),
+                    has_newest_rules,
+                })
+            }
             [0, _, ..] => return Err(UnknownFormat),
-            _ => postcard::from_bytes(bytes).map(|operations| Self { operations, notes: None }),
+            _ => {
+                postcard::from_bytes(bytes).map(|operations| Self { operations, ..Self::default() })
+            }
         };
         decoded.map_err(|_| UnknownFormat)
     }

@@ -32,6 +32,7 @@ pub use headwater_sale::{INTEGER_MAX, Refusal, SaleRefusal};
 pub(crate) use self::batch::{Batch, Note, UnknownFormat};
 pub(crate) use self::effects::Effects;
 pub use self::effects::{Applied, Line};
+pub(crate) use self::extension::Extension;
 pub use self::operation::{Action, Choice, Operation, Product};
 pub use self::plain_lot::{Lot, LotTerms};
 pub use self::poll::Poll;

@@ -29,6 +29,9 @@ pub struct Rooms {
     /// `None` until the first batch with notes. Snapshots have it after the fields above.
     #[serde(skip)]
     pub(super) extension: Option<Extension>,
+    /// A batch has said that all origins know the newest rules. A snapshot's format tells it.
+    #[serde(skip)]
+    pub(crate) has_newest_rules: bool,
     /// By room. Snapshots have them after the extension.
     #[serde(skip)]
     pub(super) sales: Sales,
@@ -148,7 +151,8 @@ impl Rooms {
 
     /// Opens and closes the lots that are due at the leader's `time`, then applies `batch` in order.
     pub fn apply(&mut self, time: u64, batch: &[Operation]) -> (Applied, Vec<Line>) {
-        self.apply_batch(time, &Batch { operations: batch.to_vec(), notes: None }).into_lines()
+        self.apply_batch(time, &Batch { operations: batch.to_vec(), ..Batch::default() })
+            .into_lines()
     }
 
     pub(crate) fn apply_batch(&mut self, time: u64, batch: &Batch) -> Effects {

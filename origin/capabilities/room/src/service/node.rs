@@ -7,7 +7,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use headwater_access::{AccessRequest, Action, Protocol};
 use headwater_cluster::application::Application;
-use headwater_cluster::command::{FIRST_REQUIRED_VERSION, NodeState, Role};
+use headwater_cluster::command::{FIRST_REQUIRED_VERSION, NAMED_SALES_VERSION, NodeState, Role};
 use headwater_cluster::id::{NodeId, WallTime};
 use headwater_cluster::view::View;
 use headwater_context::Context;
@@ -209,6 +209,10 @@ impl Node for Surroundings {
 
     async fn all_origins_are_current(&self) -> bool {
         self.context.cluster.require_version(FIRST_REQUIRED_VERSION).await
+    }
+
+    async fn require_newest_rules(&self) -> bool {
+        self.context.cluster.require_version(NAMED_SALES_VERSION).await
     }
 
     fn receipt_seed(&self) -> Option<Vec<u8>> {

@@ -90,7 +90,8 @@ fn a_clerk_reaches_a_paddle_with_or_without_its_leading_zeros() {
     assert_eq!(room.bid("1", "12", Phone, 300), Err("over-limit"));
     let seen = room.bid("1", FLOOR, Floor, 100).ok();
     room.on_lot("1", Close { seen, buyer: Some("12".into()) }).unwrap();
-    room.on_lot("1", Edit(Changes { buyer: Some("0012".into()), ..Changes::default() })).unwrap();
+    room.on_lot("1", Edit(Box::new(Changes { buyer: Some("0012".into()), ..Changes::default() })))
+        .unwrap();
     room.run(enter("12", None, Some(900))).unwrap();
     assert_eq!(bidders(room, &["paddle", "bid_limit", "won"]), json!([["012", 900, 1]]));
 

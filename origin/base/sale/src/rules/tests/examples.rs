@@ -43,7 +43,8 @@ fn the_premium_of_a_sold_lot_stays_when_the_terms_change() {
     room.bid("1", "ann", Online, 100).unwrap();
     room.hammer("1").unwrap();
     room.run(with_premium(30.0)).unwrap();
-    room.on_lot("1", Edit(Changes { buyer: Some("bob".into()), ..Changes::default() })).unwrap();
+    room.on_lot("1", Edit(Box::new(Changes { buyer: Some("bob".into()), ..Changes::default() })))
+        .unwrap();
     assert_eq!(room.lot("1")["premium"], 20);
     room.on_lot("1", Reopen).unwrap();
     room.hammer("1").unwrap();

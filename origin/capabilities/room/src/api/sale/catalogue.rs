@@ -86,7 +86,7 @@ pub(super) async fn edit(rooms: Arc<RoomService>, call: Call<EditBody>) -> Done 
     let clerk = clerk(&rooms, &call).await?;
     let body: Value = call.body().await?.0;
     let changes = Changes::read(&body).map_err(|mistake| Refused::invalid(mistake.to_string()))?;
-    on_lot(&clerk, &call, LotCommand::Edit(changes)).await
+    on_lot(&clerk, &call, LotCommand::Edit(Box::new(changes))).await
 }
 
 pub(super) async fn import(

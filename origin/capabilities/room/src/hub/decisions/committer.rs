@@ -134,7 +134,8 @@ impl Committer {
         let has_notes = self.may_use_notes().await;
         // First, so that it covers the closings of this very batch.
         notes.splice(..0, self.registration());
-        let batch = Batch { operations, notes: has_notes.then_some(notes) };
+        let has_newest_rules = has_notes && self.may_use_newest_rules(&operations).await;
+        let batch = Batch { operations, notes: has_notes.then_some(notes), has_newest_rules };
         let answer = self.node.commit(batch.encode()?).await.map_err(Failure::Node)?;
         let (applied, rest) = postcard::take_from_bytes::<Applied>(&answer)?;
         metrics::counter!("headwater_room_batches_total").increment(1);
@@ -164,6 +165,13 @@ impl Committer {
     pub(crate) async fn may_use_notes(&self) -> bool {
         let has_used_them = self.replica.rooms().extension().is_some();
         has_used_them || self.node.all_origins_are_current().await
+    }
+
+    /// A cluster begins to use them with a change by an operator or a clerk, never by its upgrade alone.
+    async fn may_use_newest_rules(&self, operations: &[Operation]) -> bool {
+        let has_used_them = self.replica.rooms().has_newest_rules;
+        let has_change = || operations.iter().any(|operation| operation.subject.is_empty());
+        has_used_them || has_change() && self.node.require_newest_rules().await
     }
 
     /// The note that registers this origin's receivers, if the state has others for it.

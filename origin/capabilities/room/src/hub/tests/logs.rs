@@ -201,7 +201,7 @@ async fn repairs_read_each_log_once_also_from_an_older_origin() {
         id: number.to_string(),
         action: Action::SlowMode { interval_ms: number },
     };
-    let batch = Batch { operations: (0..8_000).map(slow_mode).collect(), notes: None };
+    let batch = Batch { operations: (0..8_000).map(slow_mode).collect(), ..Batch::default() };
     world.apply(world.now(), &batch.encode().unwrap());
     pass(1.0).await;
     let (files, before) = (world.disk(1).files(), world.disk(1).bytes_read());

@@ -49,7 +49,10 @@ impl Saleroom {
     }
 
     fn commit(&mut self, operations: Vec<Operation>, notes: Vec<Note>) -> Vec<Receipt> {
-        let effects = self.rooms.apply_batch(self.time, &Batch { operations, notes: Some(notes) });
+        let effects = self.rooms.apply_batch(
+            self.time,
+            &Batch { operations, notes: Some(notes), has_newest_rules: true },
+        );
         self.log.extend(effects.lines.into_iter().map(|(_, line)| line.text));
         effects.applied.receipts
     }

@@ -157,7 +157,11 @@ fn a_lot_stays_closed_however_many_lots_follow_it() {
     let (mut rooms, mut ids) = (Rooms::default(), 0..);
     let mut decide = |action: Action| {
         let id = ids.next().unwrap();
-        let batch = Batch { operations: vec![operation("a", id, action)], notes: Some(Vec::new()) };
+        let batch = Batch {
+            operations: vec![operation("a", id, action)],
+            notes: Some(Vec::new()),
+            has_newest_rules: false,
+        };
         rooms.apply_batch(id, &batch).applied.receipts[0].outcome.map(drop)
     };
     let put = |lot: usize| Action::PutLot { lot: lot.to_string(), terms: LotTerms::default() };

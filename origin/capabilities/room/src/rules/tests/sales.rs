@@ -20,10 +20,11 @@ fn a_corrected_buyer_and_a_reopening_are_reported_and_a_corrected_title_is_not()
     let room = &mut open_lot(listing("1"));
     room.bid("1", "ann", Phone, 100).unwrap();
     let buyer = Changes { buyer: Some("bob".into()), ..Changes::default() };
-    assert_eq!(room.on_lot("1", Edit(buyer.clone())), Err("conflict"));
+    assert_eq!(room.on_lot("1", Edit(Box::new(buyer.clone()))), Err("conflict"));
     room.hammer("1").unwrap();
-    room.on_lot("1", Edit(Changes { title: Some("Clock".into()), ..Changes::default() })).unwrap();
-    room.on_lot("1", Edit(buyer)).unwrap();
+    room.on_lot("1", Edit(Box::new(Changes { title: Some("Clock".into()), ..Changes::default() })))
+        .unwrap();
+    room.on_lot("1", Edit(Box::new(buyer))).unwrap();
     assert!(room.sale().standings_of("bob")[0].won && !room.sale().standings_of("ann")[0].won);
     room.on_lot("1", Reopen).unwrap();
     let events = room.entries().into_iter().filter_map(|entry| {

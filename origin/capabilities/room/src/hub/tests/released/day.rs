@@ -129,7 +129,7 @@ async fn corrections(script: &mut Script) {
     script.listen_as("clerk").await;
     let buyer = Some("cy".into());
     let changes = Changes { buyer, reserve: Some(None), image: Some(None), ..Changes::default() };
-    script.on_lot("1", LotCommand::Edit(changes)).await;
+    script.on_lot("1", LotCommand::Edit(Box::new(changes))).await;
     script.on_lot("1", LotCommand::Reopen).await;
     script.on_lot("1", LotCommand::Retract(script.leading_bid("1"))).await;
     script.on_lot("1", LotCommand::Pass { seen: None }).await;
@@ -148,7 +148,7 @@ async fn timed_lot(script: &mut Script) {
     let now = script.world.now();
     let opens_at = Some(Some(now + 500));
     let changes = Changes { opens_at, closes_at: Some(Some(now + 3_000)), ..Changes::default() };
-    script.on_lot("3", LotCommand::Edit(changes)).await;
+    script.on_lot("3", LotCommand::Edit(Box::new(changes))).await;
     let notes = vec![
         Note::Interrupted,
         Note::Blocked(BTreeSet::new()),

@@ -56,7 +56,8 @@ impl Script {
         self.operations += 1;
         let id = self.operations.to_string();
         let operation = Operation { room: ROOM.into(), subject: String::new(), id, action };
-        let batch = Batch { operations: vec![operation], notes }.encode().unwrap();
+        let batch =
+            Batch { operations: vec![operation], notes, has_newest_rules: false }.encode().unwrap();
         let applied = self.world.apply(self.world.now(), &batch);
         self.bytes.push(format!("batch {} gives {}", hex(&batch), Hash::of(&applied)));
         self.hear().await;
