@@ -1,4 +1,4 @@
-// A sale's amounts, in minor units: as text, from text, on the table of increments, and with the premium.
+// A sale's amounts, in minor units: as text, from text, and on the table of increments.
 
 /** @import { Sale } from '../sdk/types.js' */
 
@@ -87,19 +87,4 @@ export function stepAbove(amount, terms) {
   const band = terms.increments.findLast(({ from }) => from <= amount);
   const nextBand = terms.increments.find(({ from }) => from > amount);
   return Math.min(band ? roundDown(amount, terms) + band.step : Infinity, nextBand?.from ?? Infinity);
-}
-
-/**
- * The buyer's premium on a hammer price.
- * @param {number} hammer
- * @param {Sale} terms
- */
-export function premiumOn(hammer, { premium }) {
-  let sum = 0;
-  for (const [index, { from, percent }] of premium.entries()) {
-    const top = Math.min(hammer, premium[index + 1]?.from ?? Infinity);
-    // In hundredths of a percent, so that the sum is exact.
-    sum += Math.max(top - from, 0) * Math.round(percent * 100);
-  }
-  return Math.round(sum / 10_000);
 }

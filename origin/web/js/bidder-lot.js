@@ -1,6 +1,7 @@
 // The lot on the bidder's page: its price, where the bidder stands, and the button.
-import { formatAmount, premiumOn } from './amounts.js';
+import { formatAmount } from './amounts.js';
 import { BidButton } from './bidder-button.js';
+import { premiumOn } from './lot-cost.js';
 import { OUTCOMES, counted, joined, leaderText } from './lot-text.js';
 import { LotHeading } from './lot-view.js';
 import { find, setText, showNote } from './ui.js';

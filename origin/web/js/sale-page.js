@@ -11,7 +11,18 @@ import { find, setText, showNote, showPill } from './ui.js';
 /** @import { LotSource } from './sale-state.js' */
 
 /** The messages that these pages show at once, without waiting for the video to reach their time. */
-const IMMEDIATE = ['sale', 'lot', 'bid', 'retraction', 'standing', 'book', 'paddle-taken', 'synced'];
+const IMMEDIATE = [
+  'sale',
+  'lot',
+  'bid',
+  'retraction',
+  'standing',
+  'book',
+  'paddle-taken',
+  'notice',
+  'purchase',
+  'synced',
+];
 const VIDEO_DELAY_MAX_MS = 1000;
 const PAINT_MS = 50;
 const LOTS_PER_REQUEST = 500;

@@ -3,13 +3,18 @@ import { backOff, pause } from '../sdk/waiting.js';
 import { on } from './room-page.js';
 
 /** @import { Room } from '../sdk/headwater.js' */
-/** @import { Lot, Sale } from '../sdk/types.js' */
+/** @import { Lot, Sale, SaleNotice } from '../sdk/types.js' */
 
 /** @typedef {{all: () => Promise<Lot[]>, one: (name: string) => Promise<Lot>}} LotSource */
 
 export class SaleState {
   /** @type {Sale | null} */
   terms = null;
+  /**
+   * The clerk's notice; null while there is neither a text nor a pause.
+   * @type {SaleNotice | null}
+   */
+  notice = null;
   /** Whether the catalogue has arrived. Open lots and the current one come before it. */
   hasCatalogue = false;
   /** Whether the terms and the open lots have arrived. */
@@ -38,6 +43,10 @@ export class SaleState {
     this.#source = source;
     on(room, 'sale', (message) => this.#takeTerms(/** @type {any} */ (message)));
     on(room, 'lot', (message) => this.#takeLot(/** @type {any} */ (message)));
+    on(room, 'notice', ({ text, paused }) => {
+      this.notice = text || paused ? { text, paused } : null;
+      this.repaint();
+    });
     on(room, 'state', () => this.repaint());
     on(room, 'reset', () => this.#forget());
     on(room, 'synced', () => {
@@ -47,6 +56,10 @@ export class SaleState {
       // Only now, so that the catalogue does not hold up the lot that is being sold.
       if (this.terms) this.reload();
     });
+  }
+
+  get isPaused() {
+    return this.notice?.paused === true;
   }
 
   /** The catalogue, in its order. */
@@ -185,6 +198,7 @@ export class SaleState {
     this.#lots.clear();
     this.#order = [];
     this.terms = null;
+    this.notice = null;
     this.hasCatalogue = false;
     this.isSynced = false;
   }

@@ -9,7 +9,18 @@ import { RoomLink } from './room-link.js';
 export { PlayerError };
 
 /** Kinds that do not wait for the video: bidders need the current price. */
-const IMMEDIATE = ['lot', 'bid', 'sale', 'standing', 'retraction', 'book', 'paddle-taken', 'slow-mode'];
+const IMMEDIATE = [
+  'lot',
+  'bid',
+  'sale',
+  'standing',
+  'retraction',
+  'book',
+  'paddle-taken',
+  'notice',
+  'purchase',
+  'slow-mode',
+];
 const STALE_REPLAY_MS = 3000;
 
 const RoomBase = /** @type {new () => Emitter<RoomEvents>} */ (EventTarget);
@@ -92,12 +103,20 @@ export class Room extends RoomBase {
   }
 
   /**
-   * Leaves a maximum, up to which the house bids for this client. The receipt has the amount as it was rounded down.
+   * Leaves a maximum, up to which the house bids for this client. The receipt has the amount that is kept.
    * @param {string} lot an open or a waiting lot of a sale
    * @param {number} amount in minor units
    */
   maxBid(lot, amount) {
     return this.send({ kind: 'max-bid', lot, amount });
+  }
+
+  /**
+   * Takes this client's maximum back.
+   * @param {string} lot a waiting lot of a sale
+   */
+  cancelMax(lot) {
+    return this.send({ kind: 'cancel-max', lot });
   }
 
   /**

@@ -1234,7 +1234,7 @@ export interface RoomOptions {
 	};
 	/** Whether that player shows the director's replays; by default it does. */
 	replays?: boolean;
-	/** The kinds that do not wait; by default `lot`, `bid`, `sale`, `standing`, `retraction`, `book` and `slow-mode`. */
+	/** The kinds that do not wait; by default `lot`, `bid`, `slow-mode` and those of a sale. */
 	immediate?: string[];
 }
 export type RoomState = "connecting" | "open" | "reconnecting" | "failed" | "closed";
@@ -1260,6 +1260,8 @@ export interface RoomEvents {
 	sale: RoomMessage & Sale;
 	standing: RoomMessage & Standing;
 	retraction: RoomMessage & Retraction;
+	notice: RoomMessage & SaleNotice;
+	purchase: RoomMessage & Purchase;
 	bid: RoomMessage & {
 		seq: number;
 		lot: string;
@@ -1318,6 +1320,30 @@ export interface Sale {
 	began_at: number;
 	/** Bids and receipts with a lower `seq` are an earlier sale's. */
 	first_seq: number;
+	// Older nodes omit the following.
+	/** The version of the rules by which it runs. */
+	rules?: number;
+	/** The name of `increments`, if they are a ready table. */
+	table?: "usual" | "2-5-8" | null;
+	/** Per cent of the premium and the online fee. */
+	premium_tax?: number | null;
+	/** Per cent of the hammer price, if the buyer's own online bid or maximum wins. */
+	online_fee?: number | null;
+	/** Per cent of the low estimate, for lots without a start of their own. */
+	start_percent?: number | null;
+	/** The URL of the conditions of sale. */
+	conditions?: string | null;
+	/** A URL or a path. */
+	logo?: string | null;
+	/** Such as `Europe/London`. */
+	time_zone?: string | null;
+	/** Changes come as `notice` messages. */
+	notice?: SaleNotice | null;
+}
+interface SaleNotice {
+	text: string | null;
+	/** Open lots take no bids, and nothing opens or closes by time. */
+	paused: boolean;
 }
 export type BidSource = "online" | "floor" | "phone" | "max";
 /** A lot of a sale, in a `lot` message or in the catalogue. */
@@ -1353,6 +1379,47 @@ export interface Lot {
 	premium: number | null;
 	/** Of two versions of a lot, the higher is newer. */
 	revision: number;
+	// Older nodes omit the following.
+	/** All photos; `image` is the first. */
+	images?: string[];
+	/** The condition report. */
+	condition?: string | null;
+	/** Without a `unit` it only describes. */
+	quantity?: number | null;
+	/** If it is set, prices, estimates, bids and maximums are for one of `quantity` units. */
+	unit?: string | null;
+	/** A late bid extends all open timed lots of this group. */
+	extend_group?: string | null;
+	/** The clerk's step, in place of the table: a bid is `minimum` plus a multiple of it. */
+	step?: number | null;
+	/** The duration of a running countdown, in milliseconds. It ends at `closes_at`, and each bid starts it again. */
+	countdown?: number | null;
+	/** Once it is sold: the price of all units. */
+	hammer?: number | null;
+	/** Once it is sold: the online fee. */
+	fee?: number | null;
+	/** Once it is sold: the tax on the premium and the fee. */
+	tax?: number | null;
+	/** Once it is sold: what the buyer pays. */
+	total?: number | null;
+}
+interface Purchase {
+	sale: number;
+	sale_title: string | null;
+	lot: string;
+	title: string;
+	paddle: string;
+	currency: string;
+	decimals: number;
+	quantity: number | null;
+	unit: string | null;
+	/** For one unit, if `unit` is set. */
+	price: number;
+	hammer: number;
+	premium: number;
+	fee: number;
+	tax: number;
+	total: number;
 }
 /** A `standing` message: this client's part in a lot. */
 export interface Standing {
@@ -1981,11 +2048,16 @@ export class Room extends Room_base {
 	 */
 	bid(lot: string, amount: number): Promise<Receipt>;
 	/**
-	 * Leaves a maximum, up to which the house bids for this client. The receipt has the amount as it was rounded down.
+	 * Leaves a maximum, up to which the house bids for this client. The receipt has the amount that is kept.
 	 * @param {string} lot an open or a waiting lot of a sale
 	 * @param {number} amount in minor units
 	 */
 	maxBid(lot: string, amount: number): Promise<Receipt>;
+	/**
+	 * Takes this client's maximum back.
+	 * @param {string} lot a waiting lot of a sale
+	 */
+	cancelMax(lot: string): Promise<Receipt>;
 	/**
 	 * @param {string} poll
 	 * @param {number | string} choice its index or its text
