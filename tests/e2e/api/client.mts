@@ -142,6 +142,8 @@ async function sale(api: Api) {
   assert.equal(lots[0]?.clip, null, 'the stream was not recorded');
   assert.equal(ok(await api.GET('/api/v1/rooms/{stream}', { params: room })).lots[0]?.price, 12_000);
   assert.match(ok(await api.GET('/api/v1/rooms/{stream}/-/results.csv', { params: room, parseAs: 'text' })), /sold,12/);
+  const workbook = await api.GET('/api/v1/rooms/{stream}/-/results.xlsx', { params: room, parseAs: 'text' });
+  assert.match(ok(workbook), /^PK/);
   const bidder = { params: { path: { ...room.path, paddle: '12' } }, body: { name: 'Ann', bid_limit: 50_000 } };
   ok(await api.PUT('/api/v1/rooms/{stream}/-/bidders/{paddle}', bidder));
   const { bidders } = ok(await api.GET('/api/v1/rooms/{stream}/-/bidders', { params: room }));

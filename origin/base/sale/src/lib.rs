@@ -19,7 +19,7 @@ use serde_json::Value;
 
 pub use self::refusal::{Refusal, SaleRefusal};
 pub use self::rules::*;
-pub use self::update::reconcile;
+pub use self::update::{reconcile, respell};
 
 /// The highest amount or time: JavaScript's numbers hold it exactly.
 pub const INTEGER_MAX: u64 = (1 << 53) - 1;

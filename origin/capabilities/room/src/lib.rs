@@ -47,12 +47,8 @@ pub use service::{Replicated, RoomService, SalePages};
 /// Parses untrusted bytes as everything that a room reads, for fuzzing.
 #[doc(hidden)]
 pub fn fuzz_target(bytes: &[u8]) {
-    use headwater_sale::catalogue;
-
     let _ = verify::verify(bytes, None);
     let _ = verify::Audit::default().run(bytes);
-    let _ = catalogue::read_json(bytes);
-    let _ = catalogue::read_csv(bytes, &catalogue::Reading { currency: "EUR", utc_offset: None });
     let _ = rules::Rooms::default().apply_encoded(1, bytes);
     let _ = entry::Head::default().followed_by(bytes);
     let _ = Export::decode(bytes);

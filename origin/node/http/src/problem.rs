@@ -8,6 +8,7 @@ use http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName, HeaderValue, RETRY_A
 use http_body_util::Full;
 use schemars::JsonSchema;
 use serde::Serialize;
+use serde_json::{Map, Value};
 
 /// The media type of [`Problem`]'s body.
 pub const PROBLEM_TYPE: &str = "application/problem+json";
@@ -43,6 +44,10 @@ pub(crate) struct Members {
     /// What is wrong in the rows of a file.
     #[serde(skip_serializing_if = "Option::is_none")]
     errors: Option<Vec<RowError>>,
+    /// Those that only some operations have.
+    #[serde(flatten)]
+    #[schemars(skip)]
+    others: Map<String, Value>,
 }
 
 /// A mistake in a file.
@@ -83,6 +88,7 @@ impl Problem {
             offer: None,
             reason: None,
             errors: None,
+            others: Map::new(),
         };
         Self { status, headers: Vec::new(), body: Box::new(body) }
     }
@@ -113,6 +119,16 @@ impl Problem {
     #[must_use]
     pub fn with_errors(mut self, errors: Vec<RowError>) -> Self {
         self.body.errors = Some(errors);
+        self
+    }
+
+    /// Adds the members of a JSON object. None may have the name of a problem's usual members.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_members(mut self, object: Value) -> Self {
+        if let Value::Object(members) = object {
+            self.body.others.extend(members);
+        }
         self
     }
 

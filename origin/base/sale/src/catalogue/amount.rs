@@ -1,6 +1,8 @@
 //! Amounts as spreadsheets show them: `1200`, `£1,200`, `1.200,00 €`, `1'200.-`.
 
+use super::cell::{Cell, Kind, is_separator, plain};
 use super::currency::{self, Label};
+use super::table::Problem;
 
 /// The largest whole number that JavaScript holds exactly.
 pub(super) const AMOUNT_MAX: u64 = (1 << 53) - 1;
@@ -11,6 +13,8 @@ const BLANKS: &[&str] = &["", "-", "–", "—", "n/a", "none", "no reserve"];
 const WHOLE_ENDINGS: &[&str] = &[".--", ",--", ".-", ",-", ".–", ",–", ".—", ",—", "/-", ":-"];
 const RANGE_MARKS: &[&str] = &["-", "–", "—", "/", "~", " to ", " bis ", " à "];
 const RANGE_BYTES_MAX: usize = 128;
+/// No house gives a high estimate of more than this many times the low one.
+const RANGE_RATIO_MAX: u64 = 10;
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum AmountError {
@@ -42,6 +46,39 @@ pub(super) struct Notation<'a> {
     has_decimal_comma: bool,
 }
 
+/// The low and the high estimate. A single amount is the low one.
+#[derive(Default)]
+pub(super) struct Range {
+    pub(super) low: Option<u64>,
+    pub(super) high: Option<u64>,
+    /// `200-300`, if the cell has `2-300`.
+    pub(super) written_out: Option<String>,
+}
+
+impl Range {
+    pub(super) fn is_wide(&self) -> bool {
+        let ends = self.low.zip(self.high);
+        ends.is_some_and(|(low, high)| low > 0 && high > low.saturating_mul(RANGE_RATIO_MAX))
+    }
+
+    /// Salerooms say "two to three hundred", and write `2-300`. `unit` is one major unit.
+    fn write_out(&self, unit: u64) -> Option<Self> {
+        let (short, high) = self.low.zip(self.high).filter(|_| self.is_wide())?;
+        let is_shortened = short.is_multiple_of(unit)
+            && short < 100 * unit
+            && !short.is_multiple_of(10 * unit)
+            && high >= 100 * unit
+            && high.is_multiple_of(10 * unit);
+        let longer = std::iter::successors(Some(short), |low| low.checked_mul(10));
+        let low = longer.take_while(|&low| low < high).last()?;
+        (is_shortened && high <= 2 * low).then(|| Self {
+            low: Some(low),
+            high: Some(high),
+            written_out: Some(format!("{}-{}", low / unit, high / unit)),
+        })
+    }
+}
+
 /// An amount without its currency.
 struct Figure<'a> {
     digits: &'a str,
@@ -59,10 +96,10 @@ enum LastMark {
 }
 
 impl<'a> Notation<'a> {
-    pub(super) fn new(currency: &'a str, cell_separator: char) -> Self {
+    pub(super) fn new(currency: &'a str, cell_separator: Option<char>) -> Self {
         let usual_grouping = match cell_separator {
-            ',' => Some(','),
-            ';' => Some('.'),
+            Some(',') => Some(','),
+            Some(';') => Some('.'),
             _ => None,
         };
         Self { currency, usual_grouping, has_decimal_point: false, has_decimal_comma: false }
@@ -81,8 +118,38 @@ impl<'a> Notation<'a> {
         }
     }
 
-    /// The amount in minor units.
-    pub(super) fn amount(&self, cell: &str) -> Result<Option<u64>, AmountError> {
+    /// A cell's amount in minor units.
+    pub(super) fn amount_in(&self, cell: Cell) -> Result<Option<u64>, Problem> {
+        match cell.kind {
+            Kind::Number(value) => Ok(Some(self.number(value, cell.shown)?)),
+            _ => Ok(self.amount(cell.text()?)?),
+        }
+    }
+
+    pub(super) fn range_in(&self, cell: Cell) -> Result<Range, Problem> {
+        if let Kind::Number(_) = cell.kind {
+            return Ok(Range { low: self.amount_in(cell)?, ..Range::default() });
+        }
+        let (low, high) = self.range(cell.text()?)?;
+        let range = Range { low, high, written_out: None };
+        Ok(range.write_out(10_u64.pow(currency::decimals(self.currency))).unwrap_or(range))
+    }
+
+    /// A workbook's number. Its format may name a currency, but rounds nothing.
+    fn number(&self, value: f64, shown: &str) -> Result<u64, AmountError> {
+        let mut words = shown.split(|letter: char| letter.is_ascii_digit() || is_separator(letter));
+        if words.any(|word| currency::label(word, self.currency) == Label::Other) {
+            return Err(AmountError::OtherCurrency(self.currency.to_owned()));
+        }
+        if !value.is_finite() || value < 0.0 || shown.contains('%') {
+            return Err(AmountError::Unreadable);
+        }
+        let digits = plain(value);
+        let (whole, fraction) = digits.split_once('.').unwrap_or((&digits, ""));
+        self.minor_units(whole, fraction)
+    }
+
+    fn amount(&self, cell: &str) -> Result<Option<u64>, AmountError> {
         if self.is_blank(cell) {
             return Ok(None);
         }
@@ -97,6 +164,10 @@ impl<'a> Notation<'a> {
         if !is_well_grouped(whole) || !fraction.bytes().all(|byte| byte.is_ascii_digit()) {
             return Err(AmountError::Unreadable);
         }
+        self.minor_units(whole, fraction).map(Some)
+    }
+
+    fn minor_units(&self, whole: &str, fraction: &str) -> Result<u64, AmountError> {
         let decimals = currency::decimals(self.currency);
         let width = decimals as usize;
         let fraction = fraction.trim_end_matches('0');
@@ -105,13 +176,12 @@ impl<'a> Notation<'a> {
         }
         let whole: String = whole.chars().filter(char::is_ascii_digit).collect();
         match format!("{whole}{fraction:0<width$}").parse() {
-            Ok(minor_units) if minor_units <= AMOUNT_MAX => Ok(Some(minor_units)),
+            Ok(minor_units) if minor_units <= AMOUNT_MAX => Ok(minor_units),
             _ => Err(AmountError::TooLarge),
         }
     }
 
-    /// The low and the high estimate. A single amount is the low one.
-    pub(super) fn range(&self, cell: &str) -> Result<(Option<u64>, Option<u64>), AmountError> {
+    fn range(&self, cell: &str) -> Result<(Option<u64>, Option<u64>), AmountError> {
         if let Some((low, high)) = self.split_range(cell) {
             return Ok((self.amount(low)?, self.amount(high)?));
         }
@@ -188,10 +258,6 @@ pub(super) fn has_exponent(text: &str) -> bool {
         return false;
     };
     mantissa.replace(',', ".").parse::<f64>().is_ok() && exponent.parse::<u8>().is_ok()
-}
-
-fn is_separator(character: char) -> bool {
-    matches!(character, '.' | ',' | '\'' | '’' | ' ' | '\u{A0}' | '\u{2009}' | '\u{202F}')
 }
 
 fn last_mark(digits: &str) -> LastMark {

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::amount::AMOUNT_MAX;
-use super::{Listing, Mistake, text, times};
+use super::{Listing, Mistake, photos, text, times};
 use crate::stored::{by_name, clearable, clearable_by_name};
 
 /// What a PATCH names. `Some(None)` clears a member.
@@ -44,11 +44,13 @@ pub struct Changes {
 }
 
 #[derive(Debug, thiserror::Error)]
-enum MemberError {
+pub(super) enum MemberError {
     #[error("is no text: put it in quotes")]
     NoText,
     #[error("is no amount: write a whole number of minor units, such as 120000 for 1200.00")]
     NoAmount,
+    #[error("is no list of photos: write an array of addresses")]
+    NotAddresses,
 }
 
 impl Changes {
@@ -67,8 +69,19 @@ impl Changes {
         }
         let mut named = Listing::default();
         changes.apply_to(&mut named);
-        named.check()?;
+        named.check_order()?;
+        changes.check_photos()?;
         Ok(changes)
+    }
+
+    pub(super) fn check_photos(&self) -> Result<(), Mistake> {
+        let image = self.image.as_ref().and_then(Option::as_ref);
+        let first = self.images.as_ref().and_then(|images| images.first());
+        if image.zip(first).is_some_and(|(image, first)| image != first) {
+            let detail = "is not the first of `images`: give only one of the two";
+            return Err(Mistake::in_column("image", detail));
+        }
+        Ok(())
     }
 
     /// The named members, with null for those that are cleared. `read` gives the changes again.
@@ -84,6 +97,11 @@ impl Changes {
             ("opens_at", self.opens_at.map(Value::from)),
             ("closes_at", self.closes_at.map(Value::from)),
             ("buyer", self.buyer.clone().map(Value::from)),
+            ("images", self.images.clone().map(Value::from)),
+            ("condition", self.condition.clone().map(Value::from)),
+            ("quantity", self.quantity.map(Value::from)),
+            ("unit", self.unit.clone().map(Value::from)),
+            ("extend_group", self.extend_group.clone().map(Value::from)),
         ];
         members.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
     }
@@ -98,26 +116,43 @@ impl Changes {
         }
         change(&mut listing.title, self.title.as_ref());
         change(&mut listing.description, self.description.as_ref());
-        change(&mut listing.image, self.image.as_ref());
         change(&mut listing.estimate_low, self.estimate_low.as_ref());
         change(&mut listing.estimate_high, self.estimate_high.as_ref());
         change(&mut listing.start, self.start.as_ref());
         change(&mut listing.reserve, self.reserve.as_ref());
         change(&mut listing.opens_at, self.opens_at.as_ref());
         change(&mut listing.closes_at, self.closes_at.as_ref());
-        change(&mut listing.images, self.images.as_ref());
         change(&mut listing.condition, self.condition.as_ref());
         change(&mut listing.quantity, self.quantity.as_ref());
         change(&mut listing.unit, self.unit.as_ref());
         change(&mut listing.extend_group, self.extend_group.as_ref());
+        listing.set_photos(self.photos_after(listing.photos()));
+    }
+
+    /// `images` replaces all photos, and `image` the first. Without a first there are none.
+    fn photos_after(&self, before: Vec<String>) -> Vec<String> {
+        match (&self.images, &self.image) {
+            (Some(images), _) if !images.is_empty() => images.clone(),
+            (Some(_), image) => image.iter().flatten().cloned().collect(),
+            (None, Some(Some(first))) if before.contains(first) => {
+                let others = before.into_iter().filter(|photo| photo != first);
+                std::iter::once(first.clone()).chain(others).collect()
+            }
+            (None, Some(Some(first))) => {
+                std::iter::once(first.clone()).chain(before.into_iter().skip(1)).collect()
+            }
+            (None, Some(None)) => Vec::new(),
+            (None, None) => before,
+        }
     }
 
     pub(super) fn set(&mut self, name: &str, value: &Value) -> Result<(), Mistake> {
         match self.set_known(name, value) {
             Ok(true) => Ok(()),
             Ok(false) => Err(Mistake::in_file(format!(
-                "unknown member {}: a lot has title, description, image, estimate_low, \
-                 estimate_high, start, reserve, opens_at and closes_at",
+                "unknown member {}: a lot has title, description, condition, image, images, \
+                 estimate_low, estimate_high, start, reserve, quantity, unit, opens_at, closes_at \
+                 and extend_group",
                 text::quoted(name)
             ))),
             Err(problem) => Err(Mistake::in_cell(name, &shown(value), &problem)),
@@ -137,6 +172,11 @@ impl Changes {
             "opens_at" => self.opens_at = Some(time(value)?),
             "closes_at" => self.closes_at = Some(time(value)?),
             "buyer" => self.buyer = Some(text::name(&name_or_number(value)?)?),
+            "images" => self.images = Some(images(value)?),
+            "condition" => self.condition = Some(text::description(string(value)?)?),
+            "quantity" => self.quantity = Some(text::quantity(&shown(value))?),
+            "unit" => self.unit = Some(text::unit(string(value)?)?),
+            "extend_group" => self.extend_group = Some(text::group(&name_or_number(value)?)?),
             _ => return Ok(false),
         }
         Ok(true)
@@ -149,12 +189,20 @@ pub(super) fn lot(value: &Value) -> Result<String, Mistake> {
     text::lot(&name).map_err(|problem| mistake(&problem))
 }
 
-fn shown(value: &Value) -> String {
+fn images(value: &Value) -> Result<Vec<String>, Box<dyn Error>> {
+    let addresses = match value {
+        Value::Array(addresses) => addresses.iter().map(string).collect(),
+        value => string(value).map(photos::split),
+    };
+    Ok(photos::checked(addresses.map_err(|_| MemberError::NotAddresses)?)?)
+}
+
+pub(super) fn shown(value: &Value) -> String {
     string(value).map_or_else(|_| value.to_string(), str::to_owned)
 }
 
 /// Null is the same as empty text.
-fn string(value: &Value) -> Result<&str, MemberError> {
+pub(super) fn string(value: &Value) -> Result<&str, MemberError> {
     match value {
         Value::Null => Ok(""),
         Value::String(text) => Ok(text),
@@ -163,7 +211,7 @@ fn string(value: &Value) -> Result<&str, MemberError> {
 }
 
 /// Lots and paddles are often numbers.
-fn name_or_number(value: &Value) -> Result<String, MemberError> {
+pub(super) fn name_or_number(value: &Value) -> Result<String, MemberError> {
     match value.as_u64() {
         Some(number) => Ok(number.to_string()),
         None => string(value).map(str::to_owned),
@@ -171,7 +219,7 @@ fn name_or_number(value: &Value) -> Result<String, MemberError> {
 }
 
 /// Refuses `1200.0` too, which is more likely to be meant in major units.
-fn amount(value: &Value) -> Result<Option<u64>, MemberError> {
+pub(super) fn amount(value: &Value) -> Result<Option<u64>, MemberError> {
     match value.as_u64() {
         Some(minor_units) if minor_units <= AMOUNT_MAX => Ok(Some(minor_units)),
         None if value.is_null() => Ok(None),

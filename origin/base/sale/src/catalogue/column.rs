@@ -1,6 +1,7 @@
-//! A catalogue's columns, and the headings that people give them.
+//! The columns of a clerk's files, and which of them a heading names.
 
 use super::currency::{self, Label, has_word};
+use super::form::Form;
 
 /// The search for the header also meets descriptions, which it need not read to their end.
 const HEADING_CHARS_MAX: usize = 80;
@@ -21,38 +22,20 @@ pub(super) enum Column {
     ClosesAt,
     /// Only compared with the sale's currency.
     Currency,
+    /// The letter of lot 12A.
+    LotSuffix,
+    Condition,
+    Images,
+    Quantity,
+    Unit,
+    ExtendGroup,
+    Paddle,
+    Name,
+    FirstName,
+    LastName,
+    BidLimit,
+    Amount,
 }
-
-/// Headings in lower case, without spaces, punctuation and accents.
-const HEADINGS: &[(Column, &str)] = &[
-    (Column::Lot, "lot lots lotno lotnr lotnum lotnumber los losnr losnummer lotnummer lote lotto"),
-    (Column::Title, "title lottitle itemtitle itemname headline titel titre titulo titolo"),
-    (Column::Description, "description lotdescription itemdescription desc beschreibung"),
-    (Column::Image, "image imageurl imagelink image1 img photo photourl photolink photo1"),
-    (Column::Image, "images photos picture pictureurl foto bild"),
-    (Column::Estimate, "estimate estimates est estimaterange estimation schatzpreis schatzung"),
-    (Column::EstimateLow, "estimatelow lowestimate lowerestimate lowest estlow loest low"),
-    (Column::EstimateLow, "estimatefrom estimatemin minestimate minimumestimate estimationbasse"),
-    (Column::EstimateHigh, "estimatehigh highestimate upperestimate highest esthigh hiest high"),
-    (Column::EstimateHigh, "estimateto estimatemax maxestimate maximumestimate estimationhaute"),
-    (Column::Start, "start startbid startprice startingbid startingprice openingbid openingprice"),
-    (Column::Start, "minimumbid minbid startpreis ausruf rufpreis miseaprix"),
-    (Column::Reserve, "reserve reserves reserveprice reserveamount minimumprice"),
-    (Column::Reserve, "limit limitpreis mindestpreis prixdereserve reserva riserva"),
-    (Column::OpensAt, "opensat opens openat opentime openingtime startsat starttime startdate"),
-    (Column::ClosesAt, "closesat closes closeat closetime closingtime closingdate"),
-    (Column::ClosesAt, "endsat ends endtime enddate"),
-    (Column::Currency, "currency wahrung devise"),
-];
-
-/// Headings that count only in a file without a clearer one, best first.
-const FALLBACKS: &[(Column, &str)] = &[
-    (Column::Lot, "no nr number lotid itemno itemnumber"),
-    (Column::Title, "lotname item object objekt bezeichnung designation"),
-    (Column::Title, "name"),
-    (Column::Title, "description lotdescription itemdescription desc beschreibung"),
-    (Column::Description, "details"),
-];
 
 impl Column {
     /// The column's name in the API and in messages.
@@ -70,12 +53,39 @@ impl Column {
             Self::OpensAt => "opens_at",
             Self::ClosesAt => "closes_at",
             Self::Currency => "currency",
+            Self::LotSuffix => "lot_suffix",
+            Self::Condition => "condition",
+            Self::Images => "images",
+            Self::Quantity => "quantity",
+            Self::Unit => "unit",
+            Self::ExtendGroup => "extend_group",
+            Self::Paddle => "paddle",
+            Self::Name => "name",
+            Self::FirstName => "first_name",
+            Self::LastName => "last_name",
+            Self::BidLimit => "bid_limit",
+            Self::Amount => "amount",
         }
     }
 
     pub(super) fn is_amount(self) -> bool {
-        use Column::{Estimate, EstimateHigh, EstimateLow, Reserve, Start};
-        matches!(self, Estimate | EstimateLow | EstimateHigh | Start | Reserve)
+        use Column::{Amount, BidLimit, Estimate, EstimateHigh, EstimateLow, Reserve, Start};
+        matches!(self, Estimate | EstimateLow | EstimateHigh | Start | Reserve | BidLimit | Amount)
+    }
+
+    /// Whether a file cannot have both. Photos and the condition may take several columns.
+    pub(super) fn excludes(self, other: Self) -> bool {
+        match (self, other) {
+            (Self::Estimate, Self::EstimateLow | Self::EstimateHigh)
+            | (Self::EstimateLow | Self::EstimateHigh, Self::Estimate) => true,
+            (Self::Image | Self::Images | Self::Condition, _) => false,
+            _ => self == other,
+        }
+    }
+
+    /// Whether a second heading for it is left out, and no mistake.
+    pub(super) fn is_first_of_several_read(self) -> bool {
+        matches!(self, Self::LotSuffix | Self::Quantity | Self::Unit | Self::ExtendGroup)
     }
 
     pub(super) fn is_time(self) -> bool {
@@ -93,32 +103,47 @@ pub(super) enum Heading {
     Unknown,
 }
 
-pub(super) fn heading(cell: &str, currency: &str) -> Heading {
-    if let Some(column) = known(&words(cell)) {
+impl Heading {
+    pub(super) fn column(&self) -> Option<Column> {
+        match *self {
+            Self::Known(column) | Self::OtherCurrency(column) | Self::UnknownNote(column) => {
+                Some(column)
+            }
+            Self::Unknown => None,
+        }
+    }
+}
+
+pub(super) fn heading(cell: &str, form: &Form, currency: &str) -> Heading {
+    if let Some(column) = known(&words(cell), form) {
         return Heading::Known(column);
     }
     let mut rest = words(cell);
-    let is_foreign = rest.iter().any(|word| currency::label(word, currency) == Label::Other);
+    let is_foreign = names_other_currency(cell, currency);
     rest.retain(|word| {
         currency::label(word, currency) == Label::NoCurrency && !has_word("in optional", word)
     });
-    match known(&rest) {
+    match known(&rest, form) {
         Some(column) if is_foreign && column.is_amount() => return Heading::OtherCurrency(column),
         Some(column) if !is_foreign => return Heading::Known(column),
         _ => {}
     }
     let before_note = cell.split(['(', '[']).next().unwrap_or_default();
-    match known(&words(before_note)) {
+    match known(&words(before_note), form) {
         Some(column) if column.is_amount() || column.is_time() => Heading::UnknownNote(column),
         Some(column) => Heading::Known(column),
         None => Heading::Unknown,
     }
 }
 
+pub(super) fn names_other_currency(cell: &str, currency: &str) -> bool {
+    words(cell).iter().any(|word| currency::label(word, currency) == Label::Other)
+}
+
 /// Each column that has a fallback, with the index of a cell that could stand in for it.
-pub(super) fn fallbacks(cells: &[String]) -> impl Iterator<Item = (Column, usize)> {
+pub(super) fn fallbacks(cells: &[String], form: &Form) -> impl Iterator<Item = (Column, usize)> {
     let keys: Vec<_> = cells.iter().map(|cell| words(cell).concat()).collect();
-    FALLBACKS.iter().filter_map(move |&(column, headings)| {
+    form.fallbacks.iter().filter_map(move |&(column, headings)| {
         let index = keys.iter().position(|key| has_word(headings, key))?;
         Some((column, index))
     })
@@ -154,10 +179,17 @@ fn is_within(word: &[u8], target: &[u8], typos_max: usize) -> bool {
         || (is_swap && is_within(&word[2..], &target[2..], left))
 }
 
-fn known(words: &[String]) -> Option<Column> {
+fn known(words: &[String], form: &Form) -> Option<Column> {
+    let find = |key: &str| {
+        let (column, _) = form.headings.iter().find(|(_, headings)| has_word(headings, key))?;
+        Some(*column)
+    };
     let key = words.concat();
-    let (column, _) = HEADINGS.iter().find(|(_, headings)| has_word(headings, &key))?;
-    Some(*column)
+    find(&key).or_else(|| {
+        // Photos are numbered, as in "Image 2".
+        let unnumbered = key.replace(|letter: char| letter.is_ascii_digit(), "");
+        find(&unnumbered).filter(|&column| column == Column::Image)
+    })
 }
 
 /// The words of a heading in lower case and without accents. Currency symbols stay.

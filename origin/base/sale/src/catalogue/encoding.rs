@@ -6,8 +6,6 @@ use super::Mistake;
 
 /// First bytes of the files that are sent in place of a CSV file.
 const OTHER_FORMATS: &[(&[u8], &str)] = &[
-    (b"PK\x03\x04", "a workbook (.xlsx, .ods or .numbers) or a ZIP archive"),
-    (b"\xD0\xCF\x11\xE0", "an Excel workbook (.xls)"),
     (b"%PDF-", "a PDF document"),
     (b"\x1F\x8B", "compressed"),
     (b"\xFF\xFE\0\0", "in UTF-32"),

@@ -1,9 +1,10 @@
-//! Collects a catalogue's lots, mistakes and warnings, with the checks that every format shares.
+//! Collects a file's mistakes and warnings.
 
 use std::collections::HashMap;
+use std::hash::Hash;
 
-use super::text::quoted;
-use super::{Catalogue, LOTS_MAX, Listing, Mistake};
+use super::form::Form;
+use super::{Contents, Mistake, ROWS_MAX};
 
 const MISTAKES_MAX: usize = 100;
 /// Maximum number of names in one warning.
@@ -11,8 +12,6 @@ const NAMES_MAX: usize = 10;
 
 #[derive(Default)]
 pub(super) struct Findings {
-    rows: Vec<(usize, Listing)>,
-    row_by_lot: HashMap<String, usize>,
     mistakes: Vec<Mistake>,
     warnings: Vec<String>,
 }
@@ -30,51 +29,57 @@ impl Findings {
 
     /// Warns about the named things, if there are any.
     pub(super) fn warn_about(&mut self, what: &str, names: &[String]) {
-        let shown = names[..names.len().min(NAMES_MAX)].join(", ");
-        match names.len() {
-            0 => {}
-            1..=NAMES_MAX => self.warn(format!("{what}: {shown}")),
-            count => self.warn(format!("{what}: {shown} and {} more", count - NAMES_MAX)),
-        }
+        self.warnings.extend(warning_about(what, names));
     }
 
-    /// Adds a lot. Members that had a mistake are empty.
-    pub(super) fn add(&mut self, row: usize, listing: Listing) {
-        if let Err(mistake) = listing.check() {
-            self.mistake(mistake.at(row));
-        }
-        let first_row = *self.row_by_lot.entry(listing.lot.clone()).or_insert(row);
-        if first_row != row && !listing.lot.is_empty() {
-            let lot = quoted(&listing.lot);
-            let detail = format!("{lot} is also in row {first_row}: give each lot its own name");
-            self.mistake(Mistake::in_column("lot", detail).at(row));
-        }
-        self.rows.push((row, listing));
+    pub(super) fn warn_about_many(&mut self, what: &str, names: &[String], names_max: usize) {
+        self.warnings.extend(listed(what, names, names_max));
     }
 
-    pub(super) fn finish(mut self) -> Result<Catalogue, Vec<Mistake>> {
-        if self.rows.is_empty() && self.mistakes.is_empty() {
-            self.mistake(Mistake::in_file("the catalogue has no lots: add at least one"));
+    pub(super) fn finish<T>(
+        mut self,
+        rows: Vec<(usize, T)>,
+        form: &Form,
+    ) -> Result<Contents<T>, Vec<Mistake>> {
+        if rows.is_empty() && self.mistakes.is_empty() {
+            self.mistake(Mistake::in_file(format!(
+                "the file has no {}: add at least one",
+                form.rows
+            )));
         }
         if !self.mistakes.is_empty() {
             return Err(self.mistakes);
         }
-        let listings = || self.rows.iter().map(|(_, listing)| listing);
-        let waiting = listings().filter(|lot| lot.closes_at.is_some() && lot.opens_at.is_none());
-        let waiting: Vec<_> = waiting.map(|listing| listing.lot.clone()).collect();
-        let pairs = listings().filter_map(|listing| listing.reserve.zip(listing.estimate_low));
-        let high_reserves = pairs.filter(|(reserve, estimate)| reserve > estimate).count();
-        let what = "lots with closes_at but no opens_at wait until the clerk opens them";
-        self.warn_about(what, &waiting);
-        match high_reserves {
-            0 => {}
-            1 => self.warn("1 lot has a reserve above its low estimate".to_owned()),
-            count => self.warn(format!("{count} lots have a reserve above their low estimate")),
-        }
-        Ok(Catalogue { rows: self.rows, warnings: self.warnings })
+        Ok(Contents { rows, warnings: self.warnings })
     }
 }
 
-pub(super) fn too_many_lots() -> Mistake {
-    Mistake::in_file(format!("more than {LOTS_MAX} lots: divide them among several sales"))
+/// A warning with the first ten names, if there are any.
+#[must_use]
+pub fn warning_about(what: &str, names: &[String]) -> Option<String> {
+    listed(what, names, NAMES_MAX)
+}
+
+fn listed(what: &str, names: &[String], names_max: usize) -> Option<String> {
+    let (shown, others) = names.split_at(names.len().min(names_max));
+    let more = match others.len() {
+        0 => String::new(),
+        count => format!(" and {count} more"),
+    };
+    (!shown.is_empty()).then(|| format!("{what}: {}{more}", shown.join(", ")))
+}
+
+pub(super) fn too_many_rows(form: &Form) -> Mistake {
+    Mistake::in_file(format!("more than {ROWS_MAX} {}: {}", form.rows, form.remedy_for_size))
+}
+
+/// The row in which a file first has each key.
+#[derive(Default)]
+pub(super) struct FirstRows<K>(HashMap<K, usize>);
+
+impl<K: Eq + Hash> FirstRows<K> {
+    /// Notes a row's key, and returns an earlier row with the same.
+    pub(super) fn earlier(&mut self, key: K, row: usize) -> Option<usize> {
+        Some(*self.0.entry(key).or_insert(row)).filter(|&first| first != row)
+    }
 }

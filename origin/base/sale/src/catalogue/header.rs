@@ -1,106 +1,120 @@
-//! Finds a file's separator and header, and what each column holds.
+//! Finds a file's header, and what each column holds.
 
-use super::Mistake;
 use super::column::{self, Column, Heading};
 use super::findings::Findings;
-use super::rows::{Row, Rows};
+use super::form::Form;
+use super::mapping::{HEADING_CHARS_MAX, Mapping};
+use super::rows::Row;
 use super::text::quoted;
+use super::{FileHeading, Mistake};
 
-const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
 /// Maximum number of rows above the header, empty ones aside.
 const TITLE_ROWS_MAX: usize = 50;
 /// Cells further right have no meaning.
-const COLUMNS_MAX: usize = 256;
+pub(super) const COLUMNS_MAX: usize = 256;
+
+/// All that decides what a heading means.
+pub(super) struct Vocabulary<'a> {
+    pub(super) form: &'static Form,
+    pub(super) currency: &'a str,
+    pub(super) mapping: Mapping,
+}
 
 pub(super) struct Header {
     pub(super) row: Row,
-    pub(super) separator: char,
+    /// `None` in a workbook.
+    pub(super) separator: Option<char>,
     /// The meaning of each cell; `None` for one that is ignored.
     pub(super) columns: Vec<Option<Column>>,
+    pub(super) rank: Rank,
 }
 
-/// The header, and the rows below it.
-pub(super) fn find<'a>(text: &'a str, currency: &str) -> Result<(Header, Rows<'a>), Mistake> {
-    let (text, separators) = match declared_separator(text) {
-        Some((separator, rest)) => (rest, vec![separator]),
-        None => (text, SEPARATORS.to_vec()),
-    };
-    let mut best: Option<(Header, Rows)> = None;
-    let mut broken_row = None;
-    for separator in separators {
-        let mut rows = Rows::new(text, separator);
-        for _ in 0..=TITLE_ROWS_MAX {
-            let header = match rows.next() {
-                Some(Ok(row)) => Header::new(row, separator, currency),
-                Some(Err(mistake)) => {
-                    broken_row.get_or_insert(mistake);
-                    break;
-                }
-                None => break,
-            };
-            let rank @ (is_complete, count) = header.rank();
-            if best.as_ref().is_none_or(|(other, _)| rank > other.rank()) {
-                best = Some((header, rows.clone()));
-            }
-            // With only two columns, it may still be a title row such as "No.", "Name".
-            if is_complete && count > 2 {
-                break;
-            }
-        }
-    }
-    // One known word is a header only if no broken row may have hidden a better one.
-    let columns_min = if broken_row.is_some() { 2 } else { 1 };
-    match (best, broken_row) {
-        (Some((header, rows)), _) if header.known().count() >= columns_min => Ok((header, rows)),
-        _ if text.trim_start().starts_with(['[', '{']) => {
-            Err(Mistake::in_file("this looks like JSON: send it as Content-Type: application/json"))
-        }
-        (_, Some(mistake)) => Err(mistake),
-        (None, None) => Err(Mistake::in_file("the file is empty: send a header and the lots")),
-        (Some(_), None) => Err(Mistake::in_file(
-            "no header: name the columns `lot` and `title` in a row above the lots, and separate \
-             cells with commas, semicolons or tabs",
-        )),
-    }
+/// Of several rows, the highest is most likely the header.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Rank {
+    /// It has the required columns.
+    pub(super) is_complete: bool,
+    pub(super) known: usize,
+    /// The filled cells of a row without a known heading.
+    pub(super) unknown: usize,
 }
 
-/// Excel's first line `sep=;`, which it does not show as a row.
-fn declared_separator(text: &str) -> Option<(char, &str)> {
-    let (line, rest) = text.split_once('\n')?;
-    let (key, value) = line.trim_start_matches('"').split_once('=')?;
-    let separator = value.chars().next().filter(|_| key.eq_ignore_ascii_case("sep"))?;
-    Some((separator, rest))
+/// The likeliest header among the first rows.
+pub(super) fn find(
+    rows: impl Iterator<Item = Row>,
+    separator: Option<char>,
+    vocabulary: &Vocabulary,
+) -> Option<Header> {
+    let mut best: Option<Header> = None;
+    for row in rows.take(TITLE_ROWS_MAX + 1) {
+        let header = Header::new(row, separator, vocabulary);
+        let rank = header.rank;
+        if best.as_ref().is_none_or(|other| rank > other.rank) {
+            best = Some(header);
+        }
+        // With only two columns, it may still be a title row such as "No.", "Name".
+        if rank.is_complete && rank.known > 2 {
+            break;
+        }
+    }
+    best
+}
+
+/// The clerk's choices come first, then the usual headings, then the fallbacks.
+fn meanings(cells: &[String], vocabulary: &Vocabulary) -> Vec<Option<Column>> {
+    let Vocabulary { form, currency, mapping } = vocabulary;
+    let choices: Vec<_> = cells.iter().map(|cell| mapping.choice(cell)).collect();
+    let chosen: Vec<Column> = choices.iter().flatten().flatten().copied().collect();
+    let mut columns = Vec::new();
+    for (cell, choice) in cells.iter().zip(&choices) {
+        let usual = column::heading(cell, form, currency).column().filter(|&column| {
+            let is_replaced = chosen.iter().any(|&other| column.excludes(other));
+            let is_spare = column.is_first_of_several_read() && columns.contains(&Some(column));
+            !is_replaced && !is_spare
+        });
+        columns.push(choice.unwrap_or(usual));
+    }
+    for (column, index) in column::fallbacks(cells, form) {
+        // Only a description gives way, to the title.
+        let is_free = matches!(columns[index], None | Some(Column::Description));
+        if is_free && choices[index].is_none() && !columns.contains(&Some(column)) {
+            columns[index] = Some(column);
+        }
+    }
+    columns
+}
+
+/// The required columns that are not among these. A description also gives a title.
+fn lacking(columns: &[Option<Column>], form: &Form) -> Vec<Column> {
+    let has = |column: Column| columns.contains(&Some(column));
+    let is_given = |column| has(column) || (column == Column::Title && has(Column::Description));
+    form.required.iter().copied().filter(|&column| !is_given(column)).collect()
 }
 
 impl Header {
-    fn new(row: Row, separator: char, currency: &str) -> Self {
+    fn new(row: Row, separator: Option<char>, vocabulary: &Vocabulary) -> Self {
         let cells = &row.cells[..row.filled_width().min(COLUMNS_MAX)];
-        let meaning = |cell: &String| match column::heading(cell, currency) {
-            Heading::Known(column)
-            | Heading::OtherCurrency(column)
-            | Heading::UnknownNote(column) => Some(column),
-            Heading::Unknown => None,
+        let columns = meanings(cells, vocabulary);
+        let known = columns.iter().flatten().count();
+        let filled = cells.iter().filter(|cell| !cell.is_empty()).count();
+        let rank = Rank {
+            is_complete: lacking(&columns, vocabulary.form).is_empty(),
+            known,
+            unknown: if known == 0 { filled } else { 0 },
         };
-        let mut columns: Vec<_> = cells.iter().map(meaning).collect();
-        for (column, index) in column::fallbacks(cells) {
-            if !columns.contains(&Some(column)) {
-                columns[index] = Some(column);
-            }
-        }
-        Self { row, separator, columns }
+        Self { row, separator, columns, rank }
     }
 
     pub(super) fn index(&self, column: Column) -> Option<usize> {
         self.columns.iter().position(|&known| known == Some(column))
     }
 
-    fn has(&self, column: Column) -> bool {
+    pub(super) fn has(&self, column: Column) -> bool {
         self.columns.contains(&Some(column))
     }
 
-    /// Whether it has the required columns, and how many it has in all.
-    fn rank(&self) -> (bool, usize) {
-        (self.has(Column::Lot) && self.has(Column::Title), self.known().count())
+    pub(super) fn column(&self, index: usize) -> Option<Column> {
+        self.columns.get(index).copied().flatten()
     }
 
     /// The known columns, each with its index.
@@ -108,63 +122,97 @@ impl Header {
         self.columns.iter().enumerate().filter_map(|(index, column)| Some((index, (*column)?)))
     }
 
+    pub(super) fn headings(&self) -> Vec<FileHeading> {
+        let cells = self.row.cells.iter().zip(&self.columns);
+        let filled = cells.filter(|(cell, _)| !cell.is_empty());
+        let heading = |(cell, column): (&String, &Option<Column>)| FileHeading {
+            heading: cell.chars().take(HEADING_CHARS_MAX).collect(),
+            column: column.map(Column::name),
+        };
+        filled.map(heading).collect()
+    }
+
     /// Reports missing, repeated and doubtful columns.
-    pub(super) fn check(&self, currency: &str, findings: &mut Findings) {
+    pub(super) fn check(&self, vocabulary: &Vocabulary, findings: &mut Findings) {
+        let Vocabulary { form, currency, mapping } = vocabulary;
         let number = self.row.number;
-        for required in [Column::Lot, Column::Title] {
-            if !self.has(required) {
-                let name = required.name();
-                let detail = format!("no column `{name}`: add it, or give a column this heading");
-                findings.mistake(Mistake::in_row(number, detail));
-            }
+        for heading in mapping.missing(&self.row.cells[..self.columns.len()]) {
+            let heading = quoted(heading);
+            let detail = format!("no heading {heading}: spell it in ?columns= as the file does");
+            findings.mistake(Mistake::in_row(number, detail));
+        }
+        for required in lacking(&self.columns, form) {
+            let name = required.name();
+            let detail = format!(
+                "no column `{name}`: add it, give a column this heading, or choose one for it \
+                 (?columns={name}=HEADING)"
+            );
+            findings.mistake(Mistake::in_row(number, detail));
         }
         for (index, cell) in self.row.cells.iter().enumerate() {
-            let column = self.columns.get(index).copied().flatten();
+            let column = self.column(index);
+            let is_chosen = mapping.choice(cell).is_some();
+            let heading = column::heading(cell, form, currency);
             let problem = match column {
-                Some(column) => self.problem_of_known(index, column, currency),
-                None => self.problem_of_unknown(cell),
+                Some(column) => self
+                    .repetition(index, column)
+                    .or_else(|| doubt(cell, column, (&heading, is_chosen), currency)),
+                None if is_chosen || heading != Heading::Unknown => None,
+                None => self.problem_of_unknown(cell, form),
+            };
+            let is_plain = |column| match heading {
+                Heading::UnknownNote(_) => false,
+                _ => is_chosen || heading == Heading::Known(column),
             };
             if let Some(problem) = problem {
                 let detail = format!("the heading {} {problem}", quoted(cell));
                 findings.mistake(Mistake::in_row(number, detail));
-            } else if let Some(column) = column
-                && column::heading(cell, currency) != Heading::Known(column)
-            {
+            } else if let Some(column) = column.filter(|&column| !is_plain(column)) {
                 findings.warn(format!("the column {} is read as {}", quoted(cell), column.name()));
             }
         }
     }
 
-    fn problem_of_known(&self, index: usize, column: Column, currency: &str) -> Option<String> {
-        let overlaps = |other: Column| match (column, other) {
-            (Column::Estimate, Column::EstimateLow | Column::EstimateHigh)
-            | (Column::EstimateLow | Column::EstimateHigh, Column::Estimate) => true,
-            _ => column == other,
-        };
-        let name = column.name();
-        if let Some((first, _)) = self.known().find(|&(at, other)| at < index && overlaps(other)) {
-            let first = quoted(self.row.cell(first));
-            return Some(format!("gives `{name}` again, after {first}: remove or rename one"));
-        }
-        match column::heading(self.row.cell(index), currency) {
-            Heading::OtherCurrency(_) => Some(format!(
-                "is not in the sale's currency: give amounts in {currency}, or change the sale's"
-            )),
-            Heading::UnknownNote(_) if column.is_time() => Some(format!(
-                "has a note that is not understood: write `{name}`, and name a time zone with \
-                 ?utc_offset=+01:00"
-            )),
-            Heading::UnknownNote(_) => Some(format!(
-                "has a note that is not understood: write `{name}`, and give amounts in {currency}"
-            )),
-            Heading::Known(_) | Heading::Unknown => None,
-        }
+    fn repetition(&self, index: usize, column: Column) -> Option<String> {
+        let (first, _) = self.known().find(|&(at, other)| at < index && column.excludes(other))?;
+        let (name, first) = (column.name(), quoted(self.row.cell(first)));
+        Some(format!("gives `{name}` again, after {first}: remove or rename one"))
     }
 
-    fn problem_of_unknown(&self, cell: &str) -> Option<String> {
+    fn problem_of_unknown(&self, cell: &str, form: &Form) -> Option<String> {
         let is_coin_side = cell.eq_ignore_ascii_case("reverse")
             && self.row.cells.iter().any(|other| other.eq_ignore_ascii_case("obverse"));
-        let is_suspect = column::resembles_reserve(cell) && !is_coin_side;
-        is_suspect.then(|| "resembles `reserve`: call it that, or remove the column".to_owned())
+        let is_suspect = form.columns.contains(&Column::Reserve)
+            && column::resembles_reserve(cell)
+            && !is_coin_side;
+        let problem = "resembles `reserve`: call it that, remove the column, or choose what it is \
+                       (?columns=reserve=HEADING or ?columns=ignore=HEADING)";
+        is_suspect.then(|| problem.to_owned())
+    }
+}
+
+/// Why a column's cells may not mean what they seem to. A clerk who has chosen it has seen its note.
+fn doubt(
+    cell: &str,
+    column: Column,
+    (heading, is_chosen): (&Heading, bool),
+    currency: &str,
+) -> Option<String> {
+    let name = column.name();
+    if column.is_amount() && column::names_other_currency(cell, currency) {
+        return Some(format!(
+            "is not in the sale's currency: give amounts in {currency}, or change the sale's"
+        ));
+    }
+    match heading {
+        Heading::UnknownNote(_) if is_chosen => None,
+        Heading::UnknownNote(_) if column.is_time() => Some(format!(
+            "has a note that is not understood: write `{name}`, and set the sale's `time_zone` or \
+             name a zone with ?utc_offset=+01:00"
+        )),
+        Heading::UnknownNote(_) => Some(format!(
+            "has a note that is not understood: write `{name}`, and give amounts in {currency}"
+        )),
+        Heading::Known(_) | Heading::OtherCurrency(_) | Heading::Unknown => None,
     }
 }

@@ -1,37 +1,56 @@
-//! A sale's files: catalogues as spreadsheets and programs write them, and the results.
+//! A sale's files: catalogues, bidders and commission bids as spreadsheets and programs write
+//! them, and the results.
 
+mod advice;
 mod amount;
+mod bidders;
+mod cell;
 mod changes;
 mod column;
 mod currency;
 mod encoding;
 mod findings;
+mod form;
 mod header;
+mod import;
 mod json;
+mod lots;
+mod mapping;
+mod maximums;
+mod photos;
 mod results;
 mod rows;
 mod spreadsheet;
+mod table;
 #[cfg(test)]
 mod tests;
 mod text;
 mod times;
+mod workbook;
 
 use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use self::advice::{Opening, money};
 pub use self::changes::Changes;
 pub use self::currency::decimals;
-pub use self::json::read_json;
-pub use self::results::{Dialect, ResultRow, write_results};
-pub use self::spreadsheet::read_csv;
-pub use self::text::is_printable;
-pub use self::times::UtcOffset;
+pub use self::findings::warning_about;
+pub use self::import::{
+    BidderRow, Contents, FileHeading, Import, MaximumRow, Outline, Reading, read_bidders,
+    read_lots, read_maximums,
+};
+pub use self::results::{Dialect, ResultRow, write_results, write_results_xlsx};
+pub use self::text::{is_printable, without_lot_word};
+pub use self::times::{UtcOffset, is_time_zone};
+pub use self::workbook::is_workbook;
 use crate::stored::by_name;
 
 /// Maximum number of lots in a catalogue.
 pub const LOTS_MAX: usize = 5_000;
+/// Maximum number of lots, bidders or commission bids in a file.
+const ROWS_MAX: usize = LOTS_MAX;
 
 /// A lot as the catalogue describes it.
 // Stored by position: see `stored` to add a field.
@@ -90,14 +109,30 @@ impl Listing {
         }
     }
 
+    /// Sets `image`, and `images` if there are several.
+    pub fn set_photos(&mut self, photos: Vec<String>) {
+        self.image = photos.first().cloned();
+        self.images = if photos.len() > 1 { photos } else { Vec::new() };
+    }
+
     /// The number by which its amounts are multiplied.
     #[must_use]
     pub fn units(&self) -> u64 {
         self.unit.as_ref().and(self.quantity).map_or(1, u64::from)
     }
 
-    /// Checks that the estimates and the times are in order.
+    /// Checks that its members fit together.
     pub fn check(&self) -> Result<(), Mistake> {
+        if self.unit.is_some() && self.quantity.is_none() {
+            let detail = "needs a `quantity` that is a whole number from 1: give one, or leave \
+                          `unit` empty for bids on the whole lot";
+            return Err(Mistake::in_column("unit", detail));
+        }
+        self.check_order()
+    }
+
+    /// Checks that the estimates and the times are in order.
+    fn check_order(&self) -> Result<(), Mistake> {
         if self.estimate_low.zip(self.estimate_high).is_some_and(|(low, high)| low > high) {
             let detail = "is above estimate_high: correct one of them";
             return Err(Mistake::in_column("estimate_low", detail));
@@ -111,15 +146,9 @@ impl Listing {
 }
 
 /// The lots of a file without mistakes.
-#[derive(Debug)]
-pub struct Catalogue {
-    /// Each lot with its row as the spreadsheet numbers it; for JSON, its position from 1.
-    pub rows: Vec<(usize, Listing)>,
-    /// What the clerk may not have meant. None shows a reserve.
-    pub warnings: Vec<String>,
-}
+pub type Catalogue = Contents<Listing>;
 
-/// What is wrong in a catalogue or a change, and where.
+/// What is wrong in a file or a change, and where.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mistake {
     pub row: Option<usize>,
@@ -167,11 +196,3 @@ impl fmt::Display for Mistake {
 }
 
 impl std::error::Error for Mistake {}
-
-/// What a CSV file does not say about itself.
-pub struct Reading<'a> {
-    /// The sale's currency, as an ISO 4217 code.
-    pub currency: &'a str,
-    /// The zone of times that name none. Without it, they are mistakes.
-    pub utc_offset: Option<UtcOffset>,
-}

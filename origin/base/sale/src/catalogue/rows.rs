@@ -2,19 +2,39 @@
 //! unclosed quote swallow the lots after it without an error.
 
 use super::Mistake;
+use super::cell::{Cell, Kind};
 use super::text::quoted;
 
 /// The width of an Excel sheet.
 const CELLS_MAX: usize = 16_384;
 
+#[derive(Clone)]
 pub(super) struct Row {
     /// As the spreadsheet shows it: a cell with line breaks is in one row.
     pub(super) number: usize,
     /// Trimmed.
     pub(super) cells: Vec<String>,
+    /// The type of each cell. Empty in a CSV file.
+    pub(super) kinds: Vec<Kind>,
 }
 
 impl Row {
+    pub(super) fn new(number: usize, cells: Vec<String>) -> Self {
+        Self { number, cells, kinds: Vec::new() }
+    }
+
+    pub(super) fn typed(&self, index: usize) -> Cell<'_> {
+        Cell { shown: self.cell(index), kind: self.kinds.get(index).copied().unwrap_or_default() }
+    }
+
+    /// The index of its cell that is not empty, if it has just one.
+    pub(super) fn only_filled(&self) -> Option<usize> {
+        let first = self.cells.iter().position(|cell| !cell.is_empty())?;
+        let are_others_blank = self.filled_width() == first + 1
+            && !self.kinds.iter().any(|kind| matches!(kind, Kind::Merged | Kind::Uncalculated));
+        are_others_blank.then_some(first)
+    }
+
     pub(super) fn cell(&self, index: usize) -> &str {
         self.cells.get(index).map_or("", String::as_str)
     }
@@ -26,7 +46,6 @@ impl Row {
 }
 
 /// The rows that are not empty. Ends at the first mistake, since later rows cannot be told apart.
-#[derive(Clone)]
 pub(super) struct Rows<'a> {
     rest: &'a str,
     separator: char,
@@ -47,7 +66,7 @@ impl<'a> Rows<'a> {
             let end = after.next();
             self.rest = after.as_str();
             if end != Some(self.separator) {
-                return Ok(Row { number: self.number, cells });
+                return Ok(Row::new(self.number, cells));
             }
         }
         let detail = format!("more than {CELLS_MAX} cells: put each lot on a line of its own");

@@ -1,189 +1,280 @@
-//! Reads a catalogue that a spreadsheet saved as CSV.
+//! Reads a catalogue's lots from a spreadsheet's rows.
 
-use std::error::Error;
-
-use super::amount::{self, AmountError, Notation};
-use super::column::Column;
-use super::currency::{self, Label};
-use super::findings::{Findings, too_many_lots};
-use super::header::{self, Header};
+use super::amount::Range;
+use super::cell::{Cell, Kind, plain};
+use super::column::{self, Column, Heading};
+use super::findings::{Findings, too_many_rows};
+use super::form::LOTS;
+use super::lots::Lots;
 use super::rows::Row;
+use super::table::{Problem, Table};
+use super::text::{self, TextError, quoted};
 use super::times::Calendar;
-use super::{Catalogue, LOTS_MAX, Listing, Mistake, Reading, encoding, text};
+use super::{Catalogue, Listing, Mistake, ROWS_MAX, Reading, photos};
 
-/// The lots of a CSV file, or its first 100 mistakes.
-pub fn read_csv(bytes: &[u8], reading: &Reading) -> Result<Catalogue, Vec<Mistake>> {
-    let decoded = encoding::decode(bytes).map_err(|mistake| vec![mistake])?;
-    let (header, below) =
-        header::find(&decoded.text, reading.currency).map_err(|mistake| vec![mistake])?;
-    let mut findings = Findings::default();
-    if let Some(warning) = decoded.warning {
-        findings.warn(warning);
+/// A catalogue has many sections, and each row that is left out may be a lot without its number.
+const SECTIONS_NAMED_MAX: usize = 100;
+
+/// The table's lots, or its first 100 mistakes.
+pub(super) fn read(
+    mut table: Table,
+    reading: &Reading,
+    mut findings: Findings,
+) -> Result<Catalogue, Vec<Mistake>> {
+    let sections = take_section_headings(&mut table);
+    if table.rows.len() > ROWS_MAX {
+        return Err(vec![too_many_rows(&LOTS)]);
     }
-    header.check(reading.currency, &mut findings);
-
-    let mut rows = Vec::new();
-    let mut broken_row = None;
-    for row in below {
-        match row {
-            // A printed report repeats its header on each page.
-            Ok(row) if row.cells == header.row.cells => {}
-            Ok(_) if rows.len() == LOTS_MAX => return Err(vec![too_many_lots()]),
-            Ok(row) => rows.push(row),
-            Err(mistake) => broken_row = Some(mistake),
+    let mut sheet = Sheet::new(&table, reading);
+    let mut lots = Lots::default();
+    for row in &table.rows {
+        if let Some(listing) = sheet.read(row, &mut findings) {
+            lots.add(row.number, listing, &mut findings);
         }
     }
-
-    let sheet = Sheet::new(&header, &rows, reading);
-    for row in &rows {
-        sheet.read(row, &mut findings);
-    }
-    if let Some(mistake) = broken_row {
-        findings.mistake(mistake);
-    }
-    findings.warn_about("columns that are ignored", &ignored_columns(&header, &rows));
-    // Two stray quotes in one column make valid CSV, with the lots between them in one cell.
-    let what = "titles whose line breaks became spaces, in rows";
-    findings.warn_about(what, &rows_with_broken_titles(&header, &rows));
-    findings.finish()
+    table.finish(&mut findings);
+    let what = "rows that are taken for section headings, and left out; a lot needs a number and a \
+                title";
+    findings.warn_about_many(what, &sections, SECTIONS_NAMED_MAX);
+    sheet.warn(&mut findings);
+    lots.finish(findings)
 }
 
-/// What the file as a whole says about each of its rows.
+/// Removes the rows that have only a text such as "Furniture", and names them.
+fn take_section_headings(table: &mut Table) -> Vec<String> {
+    let header = &table.header;
+    let mut sections = Vec::new();
+    table.rows.retain(|row| {
+        let Some(index) = row.only_filled() else { return true };
+        let cell = row.typed(index);
+        let is_heading = match header.column(index) {
+            None => index < header.row.filled_width() || header.separator.is_none(),
+            Some(Column::Lot) => cell.kind == Kind::Text && text::is_phrase(cell.shown),
+            Some(Column::Title) => cell.kind == Kind::Text,
+            Some(_) => false,
+        };
+        if is_heading {
+            sections.push(format!("row {} {}", row.number, quoted(cell.shown)));
+        }
+        !is_heading
+    });
+    sections
+}
+
+/// What the file as a whole says about each of its rows, and what they give to warn about.
 struct Sheet<'a> {
-    header: &'a Header,
-    currency: &'a str,
-    notation: Notation<'a>,
+    table: &'a Table<'a>,
     calendar: Calendar,
-    /// Every lot's row is longer than the header, and split amounts are not the reason.
-    is_padded: bool,
-    /// Every lot's name is like `12.0`, as programs write a column of floating-point numbers.
-    has_float_lots: bool,
+    /// The title's column has another heading, such as "Description", and may hold paragraphs.
+    has_paragraph_titles: bool,
+    doubts: Doubts,
+}
+
+/// Each list names rows.
+#[derive(Default)]
+struct Doubts {
+    derived_titles: Vec<String>,
+    shortened_estimates: Vec<String>,
+    wide_estimates: Vec<String>,
+    quantities: Vec<String>,
+    left_out: Vec<String>,
+}
+
+/// A lot while its row is read.
+#[derive(Default)]
+struct Draft {
+    listing: Listing,
+    photos: Vec<String>,
+    has_photo_column: bool,
+    /// What stood in the title's column, if that is too long for a title.
+    paragraph: Option<String>,
 }
 
 impl<'a> Sheet<'a> {
-    fn new(header: &'a Header, rows: &[Row], reading: &Reading<'a>) -> Self {
-        let mut notation = Notation::new(reading.currency, header.separator);
-        let mut calendar = Calendar::new(reading.utc_offset);
-        for row in rows {
-            for (index, column) in header.known() {
-                if column.is_amount() {
-                    notation.learn(row.cell(index));
-                } else if column.is_time() {
-                    calendar.learn(row.cell(index));
-                }
+    fn new(table: &'a Table<'a>, reading: &Reading) -> Self {
+        let header = &table.header;
+        let mut calendar = Calendar::new(reading.utc_offset, reading.time_zone);
+        for (index, _) in header.known().filter(|(_, column)| column.is_time()) {
+            for row in &table.rows {
+                calendar.learn(row.cell(index));
             }
         }
-        let is_padded = rows.iter().all(|row| row.cells.len() > header.row.cells.len())
-            && !rows.iter().all(|row| may_have_split_amount(header, row));
-        let is_float =
-            |cell: &str| cell.strip_suffix(".0").is_some_and(|whole| whole.parse::<u64>().is_ok());
-        let has_float_lots = header
-            .index(Column::Lot)
-            .is_some_and(|index| rows.iter().all(|row| is_float(row.cell(index))));
-        Self { header, currency: reading.currency, notation, calendar, is_padded, has_float_lots }
+        let has_paragraph_titles = header.index(Column::Title).is_some_and(|index| {
+            let heading = column::heading(header.row.cell(index), &LOTS, reading.currency);
+            heading != Heading::Known(Column::Title)
+        });
+        Self { table, calendar, has_paragraph_titles, doubts: Doubts::default() }
     }
 
-    fn read(&self, row: &Row, findings: &mut Findings) {
-        if self.is_too_wide(row) {
-            let last = text::quoted(row.cell(row.filled_width() - 1));
-            let separator = self.header.separator;
-            let detail = format!(
-                "more cells than the header has, up to {last}: put quotes around a value that \
-                 contains {separator:?}, such as \"1{separator}200\", or give the column a heading"
-            );
-            findings.mistake(Mistake::in_row(row.number, detail));
-            return;
+    /// Members that had a mistake are empty.
+    fn read(&mut self, row: &Row, findings: &mut Findings) -> Option<Listing> {
+        let table = self.table;
+        let mut draft = Draft::default();
+        if !table.read_row(row, findings, |column, cell| self.fill(&mut draft, row, column, cell)) {
+            return None;
         }
-        let mut listing = Listing::default();
-        for (index, column) in self.header.known() {
-            let cell = row.cell(index);
-            if let Err(problem) = self.fill(&mut listing, column, cell) {
-                findings.mistake(Mistake::in_cell(column.name(), cell, &problem).at(row.number));
-            }
+        let Draft { mut listing, photos, paragraph, .. } = draft;
+        listing.set_photos(photos);
+        if let Err(mistake) = self.describe(&mut listing, paragraph, row) {
+            findings.mistake(mistake.at(row.number));
         }
-        findings.add(row.number, listing);
-    }
-
-    fn lot(&self, cell: &str) -> Result<String, Box<dyn Error>> {
-        if amount::has_exponent(cell) {
-            return Err(AmountError::Exponent.into());
-        }
-        let whole = cell.strip_suffix(".0").filter(|_| self.has_float_lots);
-        Ok(text::lot(whole.unwrap_or(without_text_formula(cell)))?)
-    }
-
-    fn is_too_wide(&self, row: &Row) -> bool {
-        // An unquoted `1,200` may push nothing but an empty cell past the header.
-        let has_surplus = row.cells.len() > self.header.row.cells.len() && !self.is_padded;
-        row.filled_width() > self.header.row.filled_width()
-            || (has_surplus && may_have_split_amount(self.header, row))
+        Some(listing)
     }
 
     fn fill(
-        &self,
-        listing: &mut Listing,
+        &mut self,
+        draft: &mut Draft,
+        row: &Row,
         column: Column,
-        cell: &str,
-    ) -> Result<(), Box<dyn Error>> {
+        cell: Cell,
+    ) -> Result<(), Problem> {
+        let (listing, notation) = (&mut draft.listing, &self.table.notation);
         match column {
-            Column::Lot => listing.lot = self.lot(cell)?,
-            Column::Title => listing.title = text::title(cell)?,
-            Column::Description => listing.description = text::description(cell)?,
-            Column::Image => listing.image = text::image(cell)?,
-            Column::Estimate => {
-                (listing.estimate_low, listing.estimate_high) = self.notation.range(cell)?;
-            }
-            Column::EstimateLow => listing.estimate_low = self.notation.amount(cell)?,
-            Column::EstimateHigh => listing.estimate_high = self.notation.amount(cell)?,
-            Column::Start => listing.start = self.notation.amount(cell)?,
-            Column::Reserve => listing.reserve = self.notation.amount(cell)?,
-            Column::OpensAt => listing.opens_at = self.calendar.time(cell)?,
-            Column::ClosesAt => listing.closes_at = self.calendar.time(cell)?,
-            Column::Currency => {
-                if !cell.is_empty() && currency::label(cell, self.currency) != Label::Same {
-                    return Err(AmountError::OtherCurrency(self.currency.to_owned()).into());
+            Column::Lot => listing.lot = self.table.lot(row, cell)?,
+            Column::LotSuffix => _ = text::lot_suffix(cell.text()?)?,
+            Column::Title => match text::title(cell.text()?) {
+                Err(TextError::Empty) if self.has_description(row) => {}
+                Err(TextError::TooLong(_)) if self.has_paragraph_titles => {
+                    draft.paragraph = text::description(cell.shown)?;
                 }
+                title => listing.title = title?,
+            },
+            Column::Description => listing.description = text::description(cell.text()?)?,
+            Column::Condition => {
+                let outcome = add_condition(listing, cell);
+                self.leave_out(outcome, row, column, cell);
             }
+            Column::Image | Column::Images => {
+                let outcome = add_photos(&mut draft.photos, cell);
+                if !std::mem::replace(&mut draft.has_photo_column, true) {
+                    return outcome;
+                }
+                self.leave_out(outcome, row, column, cell);
+            }
+            Column::Estimate => {
+                let range = notation.range_in(cell)?;
+                (listing.estimate_low, listing.estimate_high) = (range.low, range.high);
+                self.note_estimate(&range, row, cell);
+            }
+            Column::EstimateLow => listing.estimate_low = notation.amount_in(cell)?,
+            Column::EstimateHigh => listing.estimate_high = notation.amount_in(cell)?,
+            Column::Start => listing.start = notation.amount_in(cell)?,
+            Column::Reserve => listing.reserve = notation.amount_in(cell)?,
+            Column::Quantity => match quantity(cell) {
+                Ok(quantity) => listing.quantity = quantity,
+                Err(_) => self.doubts.quantities.push(located(row, cell)),
+            },
+            Column::Unit => listing.unit = text::unit(cell.text()?)?,
+            Column::OpensAt => listing.opens_at = self.calendar.time(cell.time()?)?,
+            Column::ClosesAt => listing.closes_at = self.calendar.time(cell.time()?)?,
+            Column::ExtendGroup => listing.extend_group = text::group(&cell.name()?)?,
+            _ => {}
         }
         Ok(())
     }
-}
 
-/// Whether an amount and the next cell could be one number with a comma in it.
-fn may_have_split_amount(header: &Header, row: &Row) -> bool {
-    let is_split = |index: usize| {
-        let next_digits = row.cell(index + 1).bytes().take_while(u8::is_ascii_digit).count();
-        let ends_in_digit = row.cell(index).ends_with(|letter: char| letter.is_ascii_digit());
-        ends_in_digit && (1..=3).contains(&next_digits)
-    };
-    header.separator == ',' && header.known().any(|(at, column)| column.is_amount() && is_split(at))
-}
+    fn has_description(&self, row: &Row) -> bool {
+        let index = self.table.header.index(Column::Description);
+        index.is_some_and(|index| !row.cell(index).is_empty())
+    }
 
-/// Exports write `="007"` so that Excel keeps the zeros.
-fn without_text_formula(cell: &str) -> &str {
-    cell.strip_prefix("=\"").and_then(|rest| rest.strip_suffix('"')).unwrap_or(cell)
-}
-
-fn ignored_columns(header: &Header, rows: &[Row]) -> Vec<String> {
-    let mut names = Vec::new();
-    for index in 0..header.row.filled_width() {
-        if header.columns.get(index).is_some_and(Option::is_some) {
-            continue;
+    /// Keeps a long paragraph as the description, and gives a lot without a title one from there.
+    fn describe(
+        &mut self,
+        listing: &mut Listing,
+        paragraph: Option<String>,
+        row: &Row,
+    ) -> Result<(), Mistake> {
+        let header = &self.table.header;
+        let in_description = |problem: TextError| Mistake::in_cell("description", "", &problem);
+        let title = header.index(Column::Title).map(|index| row.cell(index));
+        let needs_title = match title {
+            Some(title) => paragraph.is_some() || title.is_empty(),
+            None => header.has(Column::Description),
+        };
+        if let Some(paragraph) = paragraph {
+            let details = listing.description.take().unwrap_or_default();
+            let whole = text::description(&format!("{paragraph}\n\n{details}"));
+            listing.description = whole.map_err(in_description)?;
         }
-        let heading = header.row.cell(index);
-        if !heading.is_empty() {
-            names.push(text::quoted(heading));
-        } else if rows.iter().any(|row| !row.cell(index).is_empty()) {
-            names.push(format!("column {} (no heading)", index + 1));
+        if !needs_title {
+            return Ok(());
+        }
+        match &listing.description {
+            Some(description) => {
+                listing.title = text::title_from(description).map_err(in_description)?;
+                self.doubts.derived_titles.push(row.number.to_string());
+            }
+            None if title.is_none() && !self.has_description(row) => {
+                return Err(in_description(TextError::Empty));
+            }
+            None => {}
+        }
+        Ok(())
+    }
+
+    /// A lot can be sold without its condition report or a further photo.
+    fn leave_out(&mut self, outcome: Result<(), Problem>, row: &Row, column: Column, cell: Cell) {
+        if let Err(problem) = outcome {
+            let mistake = Mistake::in_cell(column.name(), cell.shown, &problem).at(row.number);
+            self.doubts.left_out.push(format!("({mistake})"));
         }
     }
-    names
+
+    fn note_estimate(&mut self, range: &Range, row: &Row, cell: Cell) {
+        if let Some(meant) = &range.written_out {
+            self.doubts.shortened_estimates.push(format!("{} as {meant}", located(row, cell)));
+        } else if range.is_wide() {
+            self.doubts.wide_estimates.push(located(row, cell));
+        }
+    }
+
+    fn warn(&self, findings: &mut Findings) {
+        let doubts = &self.doubts;
+        if let Some(index) = self.table.header.index(Column::Title) {
+            // Two stray quotes in one column make valid CSV, with the lots between them in one cell.
+            let rows = self.table.rows_where(|row| row.cell(index).contains('\n'));
+            findings.warn_about("titles whose line breaks became spaces, in rows", &rows);
+        }
+        let warnings = [
+            ("titles that are the beginning of the description, in rows", &doubts.derived_titles),
+            (
+                "`estimate` is read as shortened; write both amounts in full if that is wrong",
+                &doubts.shortened_estimates,
+            ),
+            (
+                "`estimate` is very wide; write both amounts in full if the first is shortened",
+                &doubts.wide_estimates,
+            ),
+            ("`quantity` is left out where it is no whole number from 1", &doubts.quantities),
+            ("cells that are left out", &doubts.left_out),
+        ];
+        for (what, rows) in warnings {
+            findings.warn_about(what, rows);
+        }
+    }
 }
 
-fn rows_with_broken_titles(header: &Header, rows: &[Row]) -> Vec<String> {
-    let Some(index) = header.index(Column::Title) else {
-        return Vec::new();
-    };
-    let broken = rows.iter().filter(|row| row.cell(index).contains('\n'));
-    broken.map(|row| row.number.to_string()).collect()
+fn located(row: &Row, cell: Cell) -> String {
+    format!("row {} {}", row.number, quoted(cell.shown))
+}
+
+/// A grade and a report may have a column each.
+fn add_condition(listing: &mut Listing, cell: Cell) -> Result<(), Problem> {
+    let earlier = listing.condition.as_deref().unwrap_or_default();
+    listing.condition = text::description(&format!("{earlier}\n{}", cell.text()?))?;
+    Ok(())
+}
+
+fn add_photos(photos: &mut Vec<String>, cell: Cell) -> Result<(), Problem> {
+    let earlier = photos.iter().map(String::as_str);
+    *photos = photos::checked(earlier.chain(photos::split(cell.text()?)))?;
+    Ok(())
+}
+
+fn quantity(cell: Cell) -> Result<Option<u32>, Problem> {
+    match cell.kind {
+        Kind::Number(value) => Ok(text::quantity(&plain(value))?),
+        _ => Ok(text::quantity(cell.text()?)?),
+    }
 }

@@ -1,6 +1,15 @@
 //! Names, titles, descriptions and photo addresses: their limits, and the form that is stored.
 
+use super::currency::has_word;
+
 const NAME_CHARS_MAX: usize = 64;
+/// As in a token.
+const PERSON_CHARS_MAX: usize = 200;
+const UNIT_CHARS_MAX: usize = 32;
+const SUFFIX_CHARS_MAX: usize = 3;
+const QUANTITY_MAX: u32 = 1_000_000;
+/// Of a title that is taken from a description.
+const DERIVED_TITLE_CHARS_MAX: usize = 100;
 const TITLE_CHARS_MAX: usize = 500;
 const DESCRIPTION_CHARS_MAX: usize = 4_000;
 const IMAGE_BYTES_MAX: usize = 2_000;
@@ -18,6 +27,14 @@ pub(super) enum TextError {
     NoPathSegment,
     #[error("is no photo's address: write https://…, or a path that begins with a single /")]
     NoAddress,
+    #[error("makes more than {0} photos: keep the best {0}")]
+    TooManyPhotos(usize),
+    #[error("is no unit: write a word such as head, or leave it empty for bids on the whole lot")]
+    NoUnit,
+    #[error("is no quantity: write a whole number from 1 to {QUANTITY_MAX}")]
+    NoQuantity,
+    #[error("is no lot's letter: write one such as A, or put the whole name into `lot`")]
+    NoSuffix,
 }
 
 /// Whether a name is not blank, and has no character that hides or reorders text.
@@ -69,11 +86,7 @@ fn is_zero_width(character: char) -> bool {
 
 /// A buyer's name or paddle.
 pub(super) fn name(text: &str) -> Result<String, TextError> {
-    let name = text.trim();
-    if let Some(character) = first_invisible(name) {
-        return Err(TextError::Invisible(character));
-    }
-    within(name, NAME_CHARS_MAX)
+    optional_name(text, NAME_CHARS_MAX)?.ok_or(TextError::Empty)
 }
 
 pub(super) fn lot(text: &str) -> Result<String, TextError> {
@@ -82,6 +95,109 @@ pub(super) fn lot(text: &str) -> Result<String, TextError> {
         return Err(TextError::NoPathSegment);
     }
     Ok(lot)
+}
+
+/// `12A` for "Lot 12A" or "Lot No. 12A".
+#[must_use]
+pub fn without_lot_word(name: &str) -> &str {
+    let Some(first_digit) = name.find(|letter: char| letter.is_ascii_digit()) else { return name };
+    let (words, number) = name.split_at(first_digit);
+    let is_gap = |letter: char| letter.is_whitespace() || matches!(letter, '.' | ':' | '#' | '°');
+    let is_lot_word =
+        has_word("lot lotno lotnr lotn lotnumber los losnr", &words.replace(is_gap, ""));
+    if is_lot_word { number } else { name }
+}
+
+/// The letter of lot 12A, from a column of its own.
+pub(super) fn lot_suffix(text: &str) -> Result<&str, TextError> {
+    let is_short = text.chars().nth(SUFFIX_CHARS_MAX).is_none();
+    match text {
+        "-" => Ok(""),
+        _ if is_short && text.chars().all(char::is_alphabetic) => Ok(text),
+        _ => Err(TextError::NoSuffix),
+    }
+}
+
+/// Whether a text is words such as "Silver" or "Day 2", and no lot's name such as "ABC-12".
+pub(super) fn is_phrase(text: &str) -> bool {
+    let text = without_lot_word(text);
+    let mut words = text.split(|letter: char| !letter.is_alphabetic());
+    let has_word = words.any(|word| word.chars().count() > 2);
+    let is_number = text.starts_with(|letter: char| letter.is_ascii_digit())
+        && text.split_whitespace().count() <= 2
+        && text.chars().filter(|letter| letter.is_alphabetic()).count() <= SUFFIX_CHARS_MAX;
+    let has_digit = text.contains(|letter: char| letter.is_ascii_digit());
+    has_word && !is_number && (!has_digit || text.contains(' '))
+}
+
+/// The same for paddles that differ only in leading zeros, as a sale takes them.
+pub(super) fn paddle_key(paddle: &str) -> &str {
+    let is_number = paddle.bytes().all(|byte| byte.is_ascii_digit());
+    if is_number { paddle.trim_start_matches('0') } else { paddle }
+}
+
+/// A bidder's name, on one line.
+pub(super) fn person(text: &str) -> Result<Option<String>, TextError> {
+    let words: Vec<_> = text.split_whitespace().collect();
+    optional_name(&words.join(" "), PERSON_CHARS_MAX)
+}
+
+/// The name of lots that are extended together.
+pub(super) fn group(text: &str) -> Result<Option<String>, TextError> {
+    optional_name(text, NAME_CHARS_MAX)
+}
+
+/// A unit multiplies bids, so a number is none, and "per lot" means that there is none.
+pub(super) fn unit(text: &str) -> Result<Option<String>, TextError> {
+    let mut unit = text.trim();
+    while let Some((first, rest)) = unit.split_once(' ')
+        && has_word("per the whole", first)
+    {
+        unit = rest.trim();
+    }
+    if has_word("lot - – n/a none", unit) {
+        return Ok(None);
+    }
+    let is_word = unit.starts_with(char::is_alphabetic)
+        && !unit.contains(|letter: char| letter.is_ascii_digit());
+    if !is_word && !unit.is_empty() {
+        return Err(TextError::NoUnit);
+    }
+    optional_name(unit, UNIT_CHARS_MAX)
+}
+
+pub(super) fn quantity(text: &str) -> Result<Option<u32>, TextError> {
+    let text = text.trim();
+    if text.is_empty() {
+        return Ok(None);
+    }
+    // Three zeros would be a thousand.
+    let decimals = [".0", ".00", ",0", ",00"];
+    let whole = decimals.iter().find_map(|zeros| text.strip_suffix(zeros)).unwrap_or(text);
+    match whole.parse() {
+        Ok(quantity @ 1..=QUANTITY_MAX) => Ok(Some(quantity)),
+        _ => Err(TextError::NoQuantity),
+    }
+}
+
+fn optional_name(text: &str, chars_max: usize) -> Result<Option<String>, TextError> {
+    let name = text.trim();
+    match first_invisible(name) {
+        Some(character) => Err(TextError::Invisible(character)),
+        None if name.is_empty() => Ok(None),
+        None => within(name, chars_max).map(Some),
+    }
+}
+
+/// A description's first line, cut after a word if it is long.
+pub(super) fn title_from(description: &str) -> Result<String, TextError> {
+    let line = description.lines().next().unwrap_or_default();
+    let Some((end, _)) = line.char_indices().nth(DERIVED_TITLE_CHARS_MAX) else {
+        return title(line);
+    };
+    let start = &line[..end];
+    let words = start.rsplit_once(' ').map_or(start, |(words, _)| words);
+    title(&format!("{}…", words.trim_end_matches([' ', ',', ';', ':', '.'])))
 }
 
 /// A title has one line: its line breaks and tabs become spaces.

@@ -3,6 +3,8 @@
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
+use chrono::{DateTime, MappedLocalTime, TimeZone as _};
+use chrono_tz::Tz;
 use time::{Date, Month, OffsetDateTime, Time};
 
 use super::Mistake;
@@ -22,8 +24,18 @@ pub(super) enum TimeError {
     Implausible,
     #[error("may have the day or the month first: write it like 2027-03-01 14:00")]
     Ambiguous,
-    #[error("has no time zone: add one, or name it for the whole file with ?utc_offset=+01:00")]
+    #[error(
+        "has no time zone: add one, set the sale's `time_zone`, or name it for the whole file with \
+         ?utc_offset=+01:00"
+    )]
     NoZone,
+    #[error("does not exist in {0}, where the clocks go forward then: choose another time")]
+    Skipped(Tz),
+    #[error(
+        "comes twice in {0}, where the clocks go back then: add the offset that is meant, such as \
+         +01:00"
+    )]
+    Repeated(Tz),
     #[error("has no time zone: add one, as in 2027-03-01T14:00:00+01:00")]
     NoOwnZone,
 }
@@ -46,9 +58,16 @@ impl FromStr for UtcOffset {
     }
 }
 
+/// Whether it is a zone of the IANA database, such as `Europe/London`.
+#[must_use]
+pub fn is_time_zone(name: &str) -> bool {
+    name.parse::<Tz>().is_ok()
+}
+
 /// How one file writes times. Its clear dates decide what `01/02/2027` means.
 pub(super) struct Calendar {
     utc_offset: Option<UtcOffset>,
+    time_zone: Option<Tz>,
     has_day_first: bool,
     has_month_first: bool,
 }
@@ -63,8 +82,9 @@ enum WrittenDate {
 }
 
 impl Calendar {
-    pub(super) fn new(utc_offset: Option<UtcOffset>) -> Self {
-        Self { utc_offset, has_day_first: false, has_month_first: false }
+    pub(super) fn new(utc_offset: Option<UtcOffset>, time_zone: Option<&str>) -> Self {
+        let time_zone = time_zone.and_then(|name| name.parse().ok());
+        Self { utc_offset, time_zone, has_day_first: false, has_month_first: false }
     }
 
     /// Notes the order of day and month in a cell, if only one is possible.
@@ -84,10 +104,13 @@ impl Calendar {
             return milliseconds(number).map(Some);
         }
         let (written, clock, own_offset) = parts(cell).ok_or(TimeError::Unreadable)?;
-        let date = self.date(written)?;
+        let local = self.date(written)?.with_time(clock);
         let offset = own_offset.or(self.utc_offset.map(|offset| offset.0));
-        let offset = offset.ok_or(TimeError::NoZone)?;
-        since_1970(date.with_time(clock).assume_offset(offset)).map(Some)
+        match (offset, self.time_zone) {
+            (Some(offset), _) => since_1970(local.assume_offset(offset)).map(Some),
+            (None, Some(zone)) => in_zone(since_1970(local.assume_utc())?, zone).map(Some),
+            (None, None) => Err(TimeError::NoZone),
+        }
     }
 
     fn date(&self, written: WrittenDate) -> Result<Date, TimeError> {
@@ -103,6 +126,17 @@ impl Calendar {
             (_, Some(date)) if self.has_month_first && !self.has_day_first => Ok(date),
             _ => Err(TimeError::Ambiguous),
         }
+    }
+}
+
+/// When a zone's clocks show what those of UTC show at `clock_ms`.
+fn in_zone(clock_ms: u64, zone: Tz) -> Result<u64, TimeError> {
+    let clock = i64::try_from(clock_ms).ok().and_then(DateTime::from_timestamp_millis);
+    let clock = clock.ok_or(TimeError::Implausible)?;
+    match zone.from_local_datetime(&clock.naive_utc()) {
+        MappedLocalTime::Single(moment) => milliseconds(moment.timestamp_millis().unsigned_abs()),
+        MappedLocalTime::Ambiguous(..) => Err(TimeError::Repeated(zone)),
+        MappedLocalTime::None => Err(TimeError::Skipped(zone)),
     }
 }
 

@@ -129,7 +129,7 @@ fn describe(operation: &Operation, generators: &mut Generators) -> Value {
     });
     if let Some(schema) = body {
         let mut content = json!({ JSON: { "schema": schema } });
-        if let Some(media_type) = operation.other_input {
+        for &media_type in &operation.other_inputs {
             content[media_type] = json!({ "schema": { "type": "string" } });
         }
         described["requestBody"] = json!({ "required": operation.needs_body, "content": content });

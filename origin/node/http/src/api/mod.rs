@@ -50,8 +50,8 @@ pub struct Operation {
     parameters: Vec<document::Described>,
     /// Of an answer that is not JSON.
     media_type: &'static str,
-    /// Of a body that it takes in place of JSON.
-    other_input: Option<&'static str>,
+    /// Of the bodies that it takes in place of JSON.
+    other_inputs: Vec<&'static str>,
     needs_body: bool,
     yields_to_names: bool,
     failures: &'static [u16],
@@ -105,7 +105,7 @@ impl<S: Send + Sync + 'static> Scope<'_, S> {
             answers_preflight: false,
             parameters: Vec::new(),
             media_type: "application/octet-stream",
-            other_input: None,
+            other_inputs: Vec::new(),
             needs_body: true,
             yields_to_names: false,
             failures: &[],
@@ -165,7 +165,7 @@ impl Operation {
 
     /// It also takes a body of this media type.
     pub fn also_takes(&mut self, media_type: &'static str) -> &mut Self {
-        self.other_input = Some(media_type);
+        self.other_inputs.push(media_type);
         self
     }
 

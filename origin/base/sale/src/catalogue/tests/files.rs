@@ -65,7 +65,7 @@ fn mistakes_name_row_and_cause() {
         (b"lot,title\n", "no lots"),
         (b"1,Vase\n2,Chair", "no header"),
         (b"[{\"lot\": 1}]", "looks like JSON"),
-        (b"PK\x03\x04", ".xlsx"),
+        (b"PK\x03\x04", "damaged"),
         (b"\xD0\xCF\x11\xE0", ".xls"),
         (b"lot,title\n1,\0A", "not text"),
         (b"lot,title\n1,\xC3\xA9\n2,\xE9", "line 3 is not valid UTF-8"),

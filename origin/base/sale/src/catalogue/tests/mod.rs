@@ -6,13 +6,15 @@ mod properties;
 mod results;
 mod values;
 
+use super::json::read_json;
 use super::*;
 
 /// 2027-03-01T13:00:00Z.
 const MARCH_FIRST: u64 = 1_803_906_000_000;
 
 fn read_in(currency: &str, file: impl AsRef<[u8]>) -> Result<Catalogue, Vec<Mistake>> {
-    read_csv(file.as_ref(), &Reading { currency, utc_offset: "+01:00".parse().ok() })
+    let reading = Reading { currency, utc_offset: "+01:00".parse().ok(), ..Reading::default() };
+    read_lots(file.as_ref(), &reading).contents
 }
 
 fn read(file: impl AsRef<[u8]>) -> Result<Catalogue, Vec<Mistake>> {

@@ -86,9 +86,9 @@ fn doubtful_times_are_mistakes() {
     }
     assert_mistake(with_closing("01/03/2027 14:00"), "day or the month first");
     assert_mistake(with_closing("1803906000"), "milliseconds");
-    let reading = Reading { currency: "EUR", utc_offset: None };
+    let reading = Reading { currency: "EUR", ..Reading::default() };
     let file = b"lot,title,closes\n1,A,2027-03-01 14:00";
-    assert_mistake(read_csv(file, &reading), "?utc_offset=+01:00");
+    assert_mistake(read_lots(file, &reading).contents, "?utc_offset=+01:00");
 }
 
 #[test]

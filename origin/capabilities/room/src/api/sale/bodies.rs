@@ -224,7 +224,16 @@ pub(super) struct EditBody(#[schemars(with = "EditMembers")] pub(super) Value);
 struct EditMembers {
     title: Option<String>,
     description: Option<String>,
+    /// The condition report.
+    condition: Option<String>,
+    /// Replaces the first photo. Null removes all photos.
     image: Option<String>,
+    /// Replaces all photos.
+    images: Option<Vec<String>>,
+    quantity: Option<u32>,
+    /// With it, bids are for one of `quantity`.
+    unit: Option<String>,
+    extend_group: Option<String>,
     estimate_low: Option<u64>,
     estimate_high: Option<u64>,
     /// Until the lot has a bid.

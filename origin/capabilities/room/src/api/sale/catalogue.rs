@@ -2,18 +2,18 @@
 
 use std::sync::Arc;
 
+use headwater_http::Problem;
 use headwater_http::api::{Call, Json, Parameter};
-use headwater_http::problem::RowError;
-use headwater_http::{Problem, errors};
 use headwater_sale::catalogue::{
-    Catalogue, Changes, Listing, Mistake, Reading, UtcOffset, read_csv, read_json,
+    Catalogue, Changes, Listing, Mistake, Opening, Outline, read_lots,
 };
-use headwater_sale::{Command, LotCommand, SaleLotView, SaleView, reconcile};
+use headwater_sale::{Command, Increments, LotCommand, SaleLotView, SaleView, reconcile};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::bodies::{EditBody, TermsBody};
+use super::files::{self, DRY_RUN, File, mistake, refusal};
 use super::results::link_clips;
 use super::selling::{lot_name, on_lot};
 use super::{clerk, reader};
@@ -23,14 +23,8 @@ use crate::message::{Reason, Refused};
 use crate::rules::{Refusal, SaleRefusal};
 use crate::service::RoomService;
 
-pub(super) const DRY_RUN: Parameter<bool> = Parameter::new("dry_run", "Only checks the catalogue");
 pub(super) const UPDATE: Parameter<bool> =
     Parameter::new("update", "Also corrects waiting lots of the same names");
-pub(super) const UTC_OFFSET: Parameter<String> =
-    Parameter::new("utc_offset", "Of the times in a CSV file that name no zone, such as `+01:00`");
-const CATALOGUE_BYTES_MAX: usize = 16 << 20;
-/// Mistakes in a problem's `detail`, and in its `errors`.
-const MISTAKES_MAX: (usize, usize) = (3, 100);
 
 /// The lots, in the order in which they are sold.
 #[derive(Deserialize, JsonSchema)]
@@ -46,6 +40,8 @@ pub(super) struct Import {
     lots: Vec<Listing>,
     /// What may not have been meant.
     warnings: Vec<String>,
+    #[serde(flatten)]
+    outline: Outline,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -95,7 +91,8 @@ pub(super) async fn import(
 ) -> Result<Json<Import>, Problem> {
     let clerk = clerk(&rooms, &call).await?;
     let (dry_run, updates) = (call.flag(&DRY_RUN), call.flag(&UPDATE));
-    let mut catalogue = read(&clerk, &call).await?;
+    let File { contents: mut catalogue, outline, terms } =
+        files::read(&clerk, &call, read_lots).await?;
     if updates {
         reconcile(&mut catalogue, &clerk.lots().await?);
         let mistake = |(row, listing): &(usize, Listing)| {
@@ -103,9 +100,14 @@ pub(super) async fn import(
         };
         let mistakes: Vec<_> = catalogue.rows.iter().filter_map(mistake).collect();
         if !mistakes.is_empty() {
-            return Err(refusal(Reason::Invalid.code(), mistakes));
+            return Err(refusal(Reason::Invalid.code(), mistakes, &outline));
         }
     }
+    catalogue.warn_about_prices(&Opening {
+        currency: &terms.currency,
+        first_step: Increments(terms.increments).next_above(0),
+        has_start_percent: terms.start_percent.is_some(),
+    });
     let Catalogue { rows, warnings } = catalogue;
     let (rows, lots): (Vec<_>, Vec<_>) = rows.into_iter().unzip();
     // A repeat must get its first answer, so the catalogue is looked at only after a refusal.
@@ -115,42 +117,19 @@ pub(super) async fn import(
         clerk.list(&lots, updates).await?.receipt.outcome.err()
     };
     if dry_run || refusal.is_some() {
-        check_against_sale(&clerk, (&rows, &lots), updates).await?;
+        check_against_sale(&clerk, (&rows, &lots), updates, &outline).await?;
     }
     match refusal {
         Some(refusal) => Err(Refused::from(refusal).into()),
-        None => Ok(Json(Import { dry_run, lots, warnings })),
+        None => Ok(Json(Import { dry_run, lots, warnings, outline })),
     }
-}
-
-async fn read(clerk: &Clerk, call: &Call<CatalogueBody>) -> Result<Catalogue, Problem> {
-    let is_json = match call.media_type().as_str() {
-        "application/json" => true,
-        // Browsers on Windows give a CSV file Excel's type.
-        "text/csv" | "text/tab-separated-values" | "text/plain" | "application/vnd.ms-excel" => {
-            false
-        }
-        _ => {
-            return Err(errors::unsupported_media_type("send a text/csv or application/json body"));
-        }
-    };
-    let utc_offset = call.query(&UTC_OFFSET)?.map(|given| given.parse::<UtcOffset>()).transpose();
-    let utc_offset = utc_offset.map_err(|_| Refused::invalid("utc_offset must be like +01:00"))?;
-    let bytes = call.bytes(CATALOGUE_BYTES_MAX).await?;
-    let SaleView { currency, .. } = clerk.query(&Query::Terms).await?;
-    let read = tokio::task::spawn_blocking(move || match is_json {
-        true => read_json(&bytes),
-        false => read_csv(&bytes, &Reading { currency: &currency, utc_offset }),
-    });
-    read.await
-        .map_err(Refused::unavailable)?
-        .map_err(|mistakes| refusal(Reason::Invalid.code(), mistakes))
 }
 
 async fn check_against_sale(
     clerk: &Clerk,
     (rows, lots): (&[usize], &[Listing]),
     updates: bool,
+    outline: &Outline,
 ) -> Result<(), Problem> {
     let objections = clerk.objections(lots, updates).await?;
     let mut mistakes = Vec::new();
@@ -168,16 +147,7 @@ async fn check_against_sale(
                 ("lot", format!("the room already has lot {lot}: {remedy}"))
             }
         };
-        mistakes.push(Mistake { row: Some(*row), column: Some(column.to_owned()), detail });
+        mistakes.push(mistake(*row, column, detail));
     }
-    if mistakes.is_empty() { Ok(()) } else { Err(refusal(reason, mistakes)) }
-}
-
-fn refusal(reason: &str, mistakes: Vec<Mistake>) -> Problem {
-    let (in_detail, in_errors) = MISTAKES_MAX;
-    let mut texts: Vec<_> = mistakes.iter().take(in_detail).map(Mistake::to_string).collect();
-    texts.extend((mistakes.len() > in_detail).then(|| "`errors` has more".to_owned()));
-    let error = |Mistake { row, column, detail }| RowError { row, column, detail };
-    let errors = mistakes.into_iter().take(in_errors).map(error).collect();
-    Problem::from(Refused::new(reason, texts.join("; "))).with_errors(errors)
+    if mistakes.is_empty() { Ok(()) } else { Err(refusal(reason, mistakes, outline)) }
 }

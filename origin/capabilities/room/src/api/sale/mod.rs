@@ -3,6 +3,7 @@
 mod bidders;
 mod bodies;
 mod catalogue;
+mod files;
 mod results;
 mod selling;
 mod series;
@@ -34,6 +35,7 @@ const CLOSE: &str = "/api/v1/rooms/{stream}/-/lots/{lot}/close";
 const PASS: &str = "/api/v1/rooms/{stream}/-/lots/{lot}/pass";
 const REOPEN: &str = "/api/v1/rooms/{stream}/-/lots/{lot}/reopen";
 const RESULTS: &str = "/api/v1/rooms/{stream}/-/results.csv";
+const RESULTS_XLSX: &str = "/api/v1/rooms/{stream}/-/results.xlsx";
 const SEQ: Parameter<String> =
     Parameter::new("seq", "The lot's `bid`, or the `seq` of a maximum that has not bid");
 /// Names the clerk whose credentials name nobody.
@@ -58,11 +60,9 @@ pub(super) fn add(rooms: Arc<RoomService>, api: &mut Api) {
         .parameter(&bidders::PADDLE);
 
     let summary = "Adds a catalogue to a sale, all or nothing. Needs `clerk`";
-    for_clerks(api.add((Method::POST, LOTS), "importLots", summary, import))
-        .also_takes("text/csv")
-        .parameter(&DRY_RUN)
+    of_file(api.add((Method::POST, LOTS), "importLots", summary, import))
         .parameter(&UPDATE)
-        .parameter(&UTC_OFFSET);
+        .parameter(&files::UTC_OFFSET);
     let summary = "A sale's lots in the catalogue's order; for a clerk with reserves and maximums";
     for_clerks(api.add((Method::GET, LOTS), "listLots", summary, lots));
     let summary = "A lot of a sale; for a clerk with its reserve and maximums";
@@ -93,11 +93,19 @@ pub(super) fn add(rooms: Arc<RoomService>, api: &mut Api) {
         .parameter(&results::SALE)
         .parameter(&results::SEPARATOR)
         .sends(results::MEDIA_TYPE);
+    let summary = "A sale's results, as a workbook. Needs `clerk`";
+    for_clerks(api.add((Method::GET, RESULTS_XLSX), "getResultsXlsx", summary, results::get_xlsx))
+        .parameter(&results::SALE)
+        .sends(files::XLSX);
 }
 
 /// A console moves to another node when its own fails.
 fn for_clerks(operation: &mut Operation) -> &mut Operation {
     operation.checks_access_itself().any_origin().fails(REFUSALS)
+}
+
+fn of_file(operation: &mut Operation) -> &mut Operation {
+    files::takes_file(for_clerks(operation))
 }
 
 fn of_lot(operation: &mut Operation) -> &mut Operation {

@@ -6,12 +6,13 @@ use axum::response::{IntoResponse as _, Response};
 use headwater_http::Problem;
 use headwater_http::api::{Call, Parameter};
 use headwater_media::WallTime;
-use headwater_sale::catalogue::{Dialect, ResultRow, write_results};
+use headwater_sale::catalogue::{Dialect, ResultRow, write_results, write_results_xlsx};
 use headwater_sale::{FLOOR, LotOutcome, SaleLotView, SaleView, Source};
 use http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE, HOST};
 use http::uri::Authority;
 
 use super::clerk;
+use super::files::XLSX;
 use crate::hub::{Clerk, Query};
 use crate::message::Refused;
 use crate::service::RoomService;
@@ -31,16 +32,38 @@ pub(super) async fn get(rooms: Arc<RoomService>, call: Call) -> Result<Response,
         Some("semicolon" | ";") => Dialect::Semicolon,
         Some(_) => return Err(Refused::invalid("separator must be comma or semicolon").into()),
     };
-    let (currency, mut lots) = lots_of(&clerk, call.query(&SALE)?).await?;
-    link_clips(&rooms, &call, &mut lots).await?;
-    let rows: Vec<_> = lots.into_iter().map(row_of).collect();
+    let (currency, rows) = rows_of(&rooms, &call, &clerk).await?;
     let file = write_results(&rows, &currency, dialect).map_err(Refused::unavailable)?;
+    Ok(download("results.csv", MEDIA_TYPE, file))
+}
+
+pub(super) async fn get_xlsx(rooms: Arc<RoomService>, call: Call) -> Result<Response, Problem> {
+    let clerk = clerk(&rooms, &call).await?;
+    let (currency, rows) = rows_of(&rooms, &call, &clerk).await?;
+    let writing = tokio::task::spawn_blocking(move || write_results_xlsx(&rows, &currency));
+    let file = writing.await.map_err(Refused::unavailable)?.map_err(Refused::unavailable)?;
+    Ok(download("results.xlsx", XLSX, file))
+}
+
+fn download(name: &str, media_type: &str, file: Vec<u8>) -> Response {
+    let disposition = format!("attachment; filename=\"{name}\"");
     let headers = [
-        (CONTENT_TYPE, MEDIA_TYPE),
-        (CONTENT_DISPOSITION, "attachment; filename=\"results.csv\""),
+        (CONTENT_TYPE, media_type),
+        (CONTENT_DISPOSITION, disposition.as_str()),
         (CACHE_CONTROL, "no-store"),
     ];
-    Ok((headers, file).into_response())
+    (headers, file).into_response()
+}
+
+/// The currency and the results of the sale that the request names.
+async fn rows_of(
+    rooms: &RoomService,
+    call: &Call,
+    clerk: &Clerk,
+) -> Result<(String, Vec<ResultRow>), Problem> {
+    let (currency, mut lots) = lots_of(clerk, call.query(&SALE)?).await?;
+    link_clips(rooms, call, &mut lots).await?;
+    Ok((currency, lots.into_iter().map(row_of).collect()))
 }
 
 /// The currency and the lots of the sale with this number.
@@ -71,6 +94,8 @@ fn row_of(lot: SaleLotView) -> ResultRow {
         premium: lot.premium,
         closed_at: lot.outcome.and(lot.closes_at),
         clip: clip.unwrap_or_default(),
+        quantity: lot.quantity,
+        ..ResultRow::default()
     }
 }
 

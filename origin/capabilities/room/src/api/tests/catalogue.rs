@@ -69,6 +69,8 @@ async fn a_corrected_file_keeps_sold_lots_and_absent_columns_and_warns_of_what_m
             "these lots are open, closed or withdrawn, and stay as they are: 1",
             "these lots get another title and keep their maximums; retract those if it is another \
              object: 3",
+            "lots without a start open at 10.00 EUR; give them a `start`, or set `start_percent` in \
+             the sale's terms: 2A",
         ])
     );
     let catalogue = clerk.must("GET lots", ()).await.json;

@@ -29,8 +29,8 @@ async fn the_results_have_each_lots_buyer_price_and_premium_and_a_clip_if_it_was
     let sold = clerk.must("GET lots/1", ()).await.json;
     let clip = format!("http://localhost/clip/{}000-{}000", sold["opens_at"], sold["closes_at"]);
     assert_eq!(sold["clip"], clip);
-    assert_eq!(rows[0].last().unwrap(), &clip);
-    assert_eq!(rows[2].last().unwrap(), "");
+    assert_eq!(rows[0][10], clip);
+    assert_eq!(rows[2][10], "");
 }
 
 #[tokio::test]
