@@ -14,7 +14,7 @@ use crate::id::{Incarnation, NodeId, NodeName, Region, WallTime};
 
 /// Incremented with each variant added to [`Command`], and each new format of batches. Nodes exchange their versions, and a leader
 /// proposes nothing that a voter would not understand.
-pub const COMMAND_VERSION: u16 = 6;
+pub const COMMAND_VERSION: u16 = 7;
 
 /// The first version that a cluster can require of its origins. It brought sales, the notes in the
 /// rooms' batches, and stored settings.

@@ -14,7 +14,6 @@ use serde::{Deserialize, Serialize};
 
 use super::open::{OpenError, open_store};
 use super::{Cluster, ProposeError};
-use crate::command::FIRST_REQUIRED_VERSION;
 use crate::id::NodeId;
 use crate::identity::{Identity, IdentityError};
 use crate::raft::{LogId, PeerAddress, SnapshotMeta, StoredMembership, Vote};
@@ -95,9 +94,7 @@ impl Heritage {
         directory.floor.group = directory.floor.group.max(first_group);
         let me = NodeId(directory.joining.next_node);
         let identity = Identity::succeed(data, &self.authority_key, me, now)?;
-        if View::from(directory.clone()).requires_version(FIRST_REQUIRED_VERSION) {
-            identity.folder().bar_older_programs()?;
-        }
+        identity.folder().require_version(View::from(directory.clone()).required_version())?;
         let vote = Vote::new(1, me);
         let last = LogId::new(vote.leader_id, 1);
         directory.applied = last.index;

@@ -25,7 +25,7 @@ use super::{
     relay_liveness, renewal, reserve, versions,
 };
 use crate::application::Application;
-use crate::command::{FIRST_REQUIRED_VERSION, NodeInfo, Role};
+use crate::command::{NodeInfo, Role};
 use crate::control::join::{self, JoinError};
 use crate::detect::{Detector, DetectorOptions};
 use crate::endpoint::{self, Endpoint, InboundQueues};
@@ -283,9 +283,7 @@ fn open_endpoint(
         endpoint.refused().clone(),
         keep_alive(options),
     )?;
-    if identity.folder().bars_older_programs()? {
-        registry.require_of_origins(FIRST_REQUIRED_VERSION);
-    }
+    registry.require_of_origins(identity.folder().required_version()?);
     Ok((Some((endpoint, Arc::new(registry))), Some(queues)))
 }
 

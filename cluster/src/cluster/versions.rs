@@ -9,6 +9,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+
 use super::{Cluster, Inner};
 use crate::command::{COMMAND_VERSION, Command, Role};
 use crate::endpoint::Alpn;
@@ -29,37 +31,46 @@ impl View {
         self.required_version() >= version
     }
 
-    fn required_version(&self) -> u16 {
-        // Only a later version writes what this one cannot read.
-        let parse = |text: &[u8]| str::from_utf8(text).ok()?.parse().ok();
-        self.shared(REQUIRED).map_or(0, |text| parse(text).unwrap_or(COMMAND_VERSION))
+    pub(super) fn required_version(&self) -> u16 {
+        self.shared(REQUIRED).map_or(0, |text| parse_version(text))
     }
 }
 
+fn parse_version(text: &[u8]) -> u16 {
+    let version = str::from_utf8(text).ok().and_then(|text| text.parse().ok());
+    // Only a later version writes what this one cannot read.
+    version.unwrap_or(COMMAND_VERSION)
+}
+
 impl Cluster {
-    /// On an origin: whether `version` is required. If not, it first requires this program's version of
-    /// all origins for good, if they all run it.
+    /// On an origin: whether `version` is required. If not, it first requires it of all origins for
+    /// good, if they all run it. It requires no later one, so origins can still go back to `version`.
     #[doc(hidden)]
     pub async fn require_version(&self, version: u16) -> bool {
         let is_required = || self.inner.view().requires_version(version);
         if is_required() {
             return true;
         }
-        if self.role() == Role::Relay || !self.origins_maybe_older().is_empty() {
+        let is_run_by_all = || self.origins_maybe_below(version).is_empty();
+        if self.role() == Role::Relay || version > COMMAND_VERSION || !is_run_by_all() {
             return false;
         }
         let required = async {
             // A view that lags may lack an origin.
             self.linearizable().await.map_err(|error| error.to_string())?;
-            if self.origins_maybe_older().is_empty() {
-                bar_older_programs(&self.inner).await.map_err(|error| error.to_string())?;
-                let own = |_: Option<&_>| Some(COMMAND_VERSION.to_string().into());
-                self.change_shared(REQUIRED, own).await.map_err(|error| error.to_string())?;
+            if is_run_by_all() {
+                mark_folder(&self.inner, version).await.map_err(|error| error.to_string())?;
+                // Another origin may have required a later version meanwhile.
+                let raise = |present: Option<&Bytes>| match present {
+                    Some(text) if parse_version(text) >= version => Some(text.clone()),
+                    _ => Some(version.to_string().into()),
+                };
+                self.change_shared(REQUIRED, raise).await.map_err(|error| error.to_string())?;
             }
             Ok::<_, String>(())
         };
         if let Err(error) = Box::pin(required).await {
-            tracing::debug!(error, "cannot require this version of all origins yet");
+            tracing::debug!(error, version, "cannot require this version of all origins yet");
         }
         is_required()
     }
@@ -79,14 +90,16 @@ impl Cluster {
     #[doc(hidden)]
     #[must_use]
     pub fn origins_maybe_older(&self) -> Vec<NodeId> {
+        self.origins_maybe_below(COMMAND_VERSION)
+    }
+
+    fn origins_maybe_below(&self, wanted: u16) -> Vec<NodeId> {
         let (view, versions) = (self.inner.view(), self.inner.command_versions());
         let listed =
             view.nodes().filter(|node| node.info.role == Role::Origin).map(|it| it.info.id);
         let is_heard =
             |node: &NodeId| *node == self.node() || versions.iter().any(|it| it.0 == *node);
-        let older = versions
-            .iter()
-            .filter(|(_, version, is_relay)| !is_relay && *version < COMMAND_VERSION);
+        let older = versions.iter().filter(|(_, version, is_relay)| !is_relay && *version < wanted);
         let mut origins: Vec<_> =
             listed.filter(|node| !is_heard(node)).chain(older.map(|it| it.0)).collect();
         origins.sort_unstable();
@@ -120,22 +133,31 @@ impl Inner {
     }
 }
 
-/// On an origin: shuts older origins and programs out, once the cluster requires that.
+/// On an origin: shuts older origins and programs out, each time the cluster requires a later version.
 pub(super) async fn enforce(cluster: Arc<Inner>) {
-    let mut view = cluster.view.clone();
-    let required = view.wait_for(|view| view.required_version() > 0).await;
-    let Ok(version) = required.map(|view| view.required_version()) else { return };
-    cluster.registry().into_iter().for_each(|registry| registry.require_of_origins(version));
-    while let Err(error) = bar_older_programs(&cluster).await {
-        tracing::debug!(%error, "cannot mark the data folder as too new for older versions yet");
-        tokio::time::sleep(RETRY_INTERVAL).await;
+    let mut views = cluster.view.clone();
+    let mut enforced = 0;
+    loop {
+        let raised = views.wait_for(|view| view.required_version() > enforced).await;
+        let Ok(version) = raised.map(|view| view.required_version()) else { return };
+        if let Some(registry) = cluster.registry() {
+            registry.require_of_origins(version);
+        }
+        match mark_folder(&cluster, version).await {
+            Ok(()) => enforced = version,
+            Err(error) => {
+                tracing::debug!(%error, "cannot mark the data folder as too new for older versions yet");
+                tokio::time::sleep(RETRY_INTERVAL).await;
+            }
+        }
     }
 }
 
-async fn bar_older_programs(cluster: &Inner) -> Result<(), IdentityError> {
+async fn mark_folder(cluster: &Inner, version: u16) -> Result<(), IdentityError> {
     let identity = Arc::clone(&cluster.identity);
-    let barred = tokio::task::spawn_blocking(move || identity.folder().bar_older_programs()).await;
-    barred.map_err(|error| IdentityError::File {
+    let mark = move || identity.folder().require_version(version);
+    let marked = tokio::task::spawn_blocking(mark).await;
+    marked.map_err(|error| IdentityError::File {
         path: cluster.identity.folder().path().to_owned(),
         source: error.into(),
     })?

@@ -22,13 +22,23 @@ use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use super::IdentityError;
+use crate::command::{COMMAND_VERSION, FIRST_REQUIRED_VERSION, NAMED_SALES_VERSION};
 
 /// The layout version of a new folder.
 pub const FORMAT: u32 = 1;
 
-/// The version of an origin's folder once its log may have batches that older programs would take for
-/// empty ones. They refuse the folder instead. The layout is the same.
-pub(crate) const FORMAT_MAX: u32 = 2;
+/// The format of an origin's folder once the cluster requires each command version. Older programs
+/// cannot read its log, and refuse the folder for its format. The layout is the same.
+const FORMAT_BY_VERSION: [(u16, u32); 2] =
+    [(FIRST_REQUIRED_VERSION, 2), (NAMED_SALES_VERSION, FORMAT_MAX)];
+
+/// The newest format that this program opens.
+pub(crate) const FORMAT_MAX: u32 = 3;
+
+const _: () = assert!(
+    FORMAT_BY_VERSION[FORMAT_BY_VERSION.len() - 1].0 == COMMAND_VERSION,
+    "a new command version needs a format"
+);
 
 /// Maximum size of a file outside the store, in bytes; a larger one is not ours.
 const FILE_MAX: u64 = 64 * 1024;
@@ -107,19 +117,22 @@ impl Folder {
         Folder::open(data)
     }
 
-    /// Whether older programs refuse the folder.
-    pub(crate) fn bars_older_programs(&self) -> Result<bool, IdentityError> {
-        Ok(self.read("format")?.trim() == FORMAT_MAX.to_string())
+    /// The lowest command version of a program that opens the folder; 0 if all do.
+    pub(crate) fn required_version(&self) -> Result<u16, IdentityError> {
+        let found = self.read("format")?;
+        let row = FORMAT_BY_VERSION.iter().find(|(_, format)| found.trim() == format.to_string());
+        Ok(row.map_or(0, |(version, _)| *version))
     }
 
-    /// Makes older programs refuse the folder.
-    pub(crate) fn bar_older_programs(&self) -> Result<(), IdentityError> {
+    /// Makes programs with a command version below `version` refuse the folder.
+    pub(crate) fn require_version(&self, version: u16) -> Result<(), IdentityError> {
         // Two writers would remove each other's temporary file.
         static TURN: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
         let _turn = TURN.lock();
-        match self.bars_older_programs()? {
-            true => Ok(()),
-            false => self.replace("format", Mode::Public, &format!("{FORMAT_MAX}\n")),
+        let present = self.required_version()?;
+        match FORMAT_BY_VERSION.iter().rfind(|(since, _)| present < *since && *since <= version) {
+            Some((_, format)) => self.replace("format", Mode::Public, &format!("{format}\n")),
+            None => Ok(()),
         }
     }
 

@@ -106,7 +106,7 @@ fn a_certificate_is_renewed_when_a_third_of_its_life_is_left() {
 #[test]
 fn damaged_files_are_refused_and_named() {
     let cases: [(&str, &str); 6] = [
-        ("format", "3\n"),
+        ("format", "4\n"),
         ("incarnation", "many\n"),
         ("incarnation", "18446744073709551615\n"),
         ("node.json", "{}"),

@@ -6,6 +6,7 @@ use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
 use headwater_access::Action;
 use headwater_cluster::cluster::ProposeError;
+use headwater_cluster::command::Role;
 use headwater_context::problems::proposal_problem;
 use headwater_context::{Capability, Context};
 use headwater_http::Problem;
@@ -39,10 +40,14 @@ impl Capability for Backups {
 async fn send(backups: Arc<Backups>, call: Call) -> Result<Response, Problem> {
     call.allow(Action::Admin).await?;
     let context = &backups.context;
-    let heritage = context.cluster.heritage().await.map_err(|error| proposal_problem(&error))?;
+    if context.cluster.role() == Role::Relay {
+        return Err(proposal_problem(&ProposeError::Relay));
+    }
     let hub = Arc::clone(&backups.hub);
     let rooms = hub.export().await.map_err(|_| proposal_problem(&ProposeError::NoQuorum))?;
-    let about = About::new(context.cluster.status().cluster, context.clock.now());
+    // After the rooms, so that it requires the version that their format needs.
+    let heritage = context.cluster.heritage().await.map_err(|error| proposal_problem(&error))?;
+    let about = About::new(&context.cluster, context.clock.now());
     let archive = archive(&about, &heritage, rooms, hub);
     tracing::info!(peer = %call.peer, "sending a backup by API request");
     let headers = [

@@ -14,6 +14,8 @@ mod read;
 mod write;
 
 use aws_lc_rs::digest::{Context, SHA256};
+use headwater_cluster::cluster::Cluster;
+use headwater_cluster::command::NAMED_SALES_VERSION;
 use headwater_media::WallTime;
 use serde::{Deserialize, Serialize};
 
@@ -22,6 +24,8 @@ pub(crate) use self::cipher::{Decrypting, ENCRYPTED, Encrypting};
 pub(crate) use self::read::{Contents, read};
 
 const FORMAT: u32 = 1;
+/// The same layout, of a cluster that requires [`NAMED_SALES_VERSION`]. Older programs refuse it.
+const FORMAT_WITH_NAMED_SALES: u32 = 2;
 const ABOUT: &str = "backup.json";
 const CLUSTER: &str = "cluster";
 const ROOMS: &str = "rooms";
@@ -38,8 +42,10 @@ pub(crate) struct About {
 }
 
 impl About {
-    fn new(cluster: String, now: WallTime) -> Self {
-        Self { format: FORMAT, cluster, time: now.to_rfc3339_millis() }
+    fn new(cluster: &Cluster, now: WallTime) -> Self {
+        let has_named_sales = cluster.view().borrow().requires_version(NAMED_SALES_VERSION);
+        let format = if has_named_sales { FORMAT_WITH_NAMED_SALES } else { FORMAT };
+        Self { format, cluster: cluster.status().cluster, time: now.to_rfc3339_millis() }
     }
 }
 

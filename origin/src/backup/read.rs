@@ -7,7 +7,9 @@ use anyhow::{Context as _, anyhow, ensure};
 use headwater_cluster::cluster::Heritage;
 use headwater_room::{Export, file_of, import_log};
 
-use super::{ABOUT, About, CLUSTER, END, End, FORMAT, ROOMS, checksum, log_name};
+use super::{
+    ABOUT, About, CLUSTER, END, End, FORMAT, FORMAT_WITH_NAMED_SALES, ROOMS, checksum, log_name,
+};
 
 /// As for a snapshot.
 const PART_BYTES_MAX: u64 = 512 << 20;
@@ -39,7 +41,8 @@ pub(crate) fn read(archive: impl Read, logs: Option<&Path>) -> anyhow::Result<Co
     };
     let about = next(ABOUT).and_then(whole).context("this is no backup of a Headwater cluster")?;
     let about: About = serde_json::from_slice(&about).context("the backup is damaged")?;
-    ensure!(about.format == FORMAT, "a newer version of headwater made this backup: use that one");
+    let is_readable = (FORMAT..=FORMAT_WITH_NAMED_SALES).contains(&about.format);
+    ensure!(is_readable, "a newer version of headwater made this backup: use that one");
     let (cluster, state) = (whole(next(CLUSTER)?)?, whole(next(ROOMS)?)?);
     let mut rooms = Export::decode(&state).context("cannot read the backup's rooms")?;
     let mut lacking = Vec::new();

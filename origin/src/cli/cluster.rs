@@ -352,7 +352,7 @@ fn description(answer: &Json) -> String {
     for origin in list(answer, "older_origins") {
         out += &format!(
             "WARNING: {} runs an older version, or has not been heard from. Until it is upgraded or \
-             removed, rooms cannot be deleted, only elections extend lots, and lot.closed may be lost\n",
+             removed, rooms and sales keep the older version's rules\n",
             name_of(origin)
         );
     }

@@ -5,7 +5,7 @@ use headwater_media::id::{DiscontinuitySeq, Epoch};
 use quinn::VarInt;
 
 use super::*;
-use crate::command::{COMMAND_VERSION, Claim, Role};
+use crate::command::{COMMAND_VERSION, Claim, FIRST_REQUIRED_VERSION, Role};
 use crate::control::join::JoinError;
 use crate::control::messages::{JOIN_VERSION, JoinResponse, Request, Response};
 use crate::endpoint::{InboundQueues, refusal_of};
@@ -394,12 +394,27 @@ async fn an_older_relay_holds_no_batch_up_and_an_older_origin_is_shut_out_once_i
     let view = cluster.inner.view();
     assert!(view.requires_version(COMMAND_VERSION - 1), "earlier features stay on");
     assert!(!view.requires_version(COMMAND_VERSION + 1));
-    assert_eq!(std::fs::read_to_string(&format).unwrap(), "2\n", "older programs read only 1");
+    assert_eq!(std::fs::read_to_string(&format).unwrap(), "3\n", "older programs refuse it");
     let connection = origin.call(&nodes, Alpn::Control).await;
     // It is refused in the hello, or disconnected right after it.
     drop(origin.registry.send_hello(&connection, "").await);
     let (refusal, text) = refusal_of(&connection.closed().await).unwrap();
     assert!(refusal == Refusal::Version && text.contains("downgraded"), "{text}");
     relay.send_hello(&nodes, Alpn::Control).await;
+    nodes.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_origin_of_the_last_release_holds_up_only_what_it_does_not_know() {
+    let nodes = Nodes::open(1).await;
+    let cluster = &nodes.clusters[0];
+    let mut origin = Rogue::of(&nodes, 9, Role::Origin);
+    origin.registry.pretend_commands(FIRST_REQUIRED_VERSION);
+    let member = origin.send_hello(&nodes, Alpn::Control).await;
+    assert!(cluster.require_version(FIRST_REQUIRED_VERSION).await);
+    assert!(!cluster.require_version(COMMAND_VERSION).await);
+    assert_eq!(cluster.origins_maybe_older(), [NodeId(9)]);
+    assert_eq!(cluster.inner.identity.folder().required_version().unwrap(), FIRST_REQUIRED_VERSION);
+    assert!(member.close_reason().is_none());
     nodes.close().await;
 }

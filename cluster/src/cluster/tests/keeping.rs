@@ -8,7 +8,7 @@ use openraft::Raft;
 use super::*;
 use crate::application::Application;
 use crate::cluster::Heritage;
-use crate::command::COMMAND_VERSION;
+use crate::command::{COMMAND_VERSION, FIRST_REQUIRED_VERSION, NAMED_SALES_VERSION};
 use crate::id::{NodeId, WallTime};
 use crate::store::Store;
 use crate::transport::raft_client::RaftNetwork;
@@ -67,9 +67,34 @@ async fn this_version_is_required_only_once_the_data_folder_says_so() {
     std::fs::rename(&format, &moved).unwrap();
     assert!(!cluster.require_version(COMMAND_VERSION).await);
     std::fs::rename(&moved, &format).unwrap();
-    assert!(
-        cluster.require_version(COMMAND_VERSION).await && folder.bars_older_programs().unwrap()
-    );
+    assert!(cluster.require_version(COMMAND_VERSION).await);
+    assert_eq!(folder.required_version().unwrap(), COMMAND_VERSION);
+    nodes.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_origins_folder_and_a_restored_one_have_the_format_of_the_required_version() {
+    let nodes = Nodes::open(2).await;
+    let format_of = |folder: &TestFolder| {
+        std::fs::read_to_string(folder.path().join("cluster/format")).unwrap()
+    };
+    let first = &nodes.clusters[0];
+    until("the other origin is heard", || first.origins_maybe_older().is_empty()).await;
+    assert!(nodes.folders.iter().all(|folder| format_of(folder) == "1\n"));
+    for (version, format) in [(FIRST_REQUIRED_VERSION, "2\n"), (NAMED_SALES_VERSION, "3\n")] {
+        assert!(first.require_version(version).await);
+        assert_eq!(first.inner.view().required_version(), version);
+        let has_format = |folder| format_of(folder) == format;
+        until("all folders have the format", || nodes.folders.iter().all(has_format)).await;
+
+        let restored = TestFolder::new();
+        let (heritage, now) = (first.heritage().await.unwrap(), std::time::SystemTime::now());
+        heritage.restore(restored.path(), &[], GroupSeq(5), now).await.unwrap();
+        assert_eq!(format_of(&restored), format);
+    }
+    first.inner.identity.folder().require_version(FIRST_REQUIRED_VERSION).unwrap();
+    assert_eq!(format_of(&nodes.folders[0]), "3\n", "a format never goes back");
+    assert!(!first.require_version(COMMAND_VERSION + 1).await);
     nodes.close().await;
 }
 
