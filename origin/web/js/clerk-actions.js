@@ -1,29 +1,26 @@
-// What the clerk's keys do. Each request names the amount or the bid that was on the screen.
+// What the clerk's keys do. A key waits for the keys before it, and then acts on the lot as they have left it, if the
+// guard finds that the clerk can have meant that. Each request names the amount or the bid.
 import { randomId } from '../sdk/source.js';
 import { pause } from '../sdk/waiting.js';
 import { formatAmount } from './amounts.js';
 import { lotPath } from './clerk-api.js';
-import { FormDialog } from './form-dialog.js';
-import { SOURCES, UNNAMED, bidderText, counted, isSamePaddle, joined, leaderText } from './lot-text.js';
-import { sentenceOf } from './room-requests.js';
-import { find, setText, showNote } from './ui.js';
+import { askClerk } from './clerk-question.js';
+import { SOURCES, UNNAMED, bidderText, isSamePaddle, joined, leaderText } from './lot-text.js';
 
-/** @import { Lot } from '../sdk/types.js' */
+/** @import { Lot, Sale } from '../sdk/types.js' */
 /** @import { ClerkApi } from './clerk-api.js' */
 /** @import { Book } from './clerk-book.js' */
 /** @import { Desk, Seen } from './clerk-desk.js' */
+/** @import { Paddles } from './clerk-paddles.js' */
+/** @import { ActionQueue } from './clerk-queue.js' */
+
+/**
+ * A request for a lot: its method, its path below the lot, and its body.
+ * @typedef {[method: Parameters<ClerkApi['change']>[0], below: (string | number)[], content?: object]} LotRequest
+ */
 
 const JUST_CHANGED = 'the bidding has just changed. Look, then press again.';
-/** A request that takes longer than this is said to be pending. */
-const SLOW_MS = 500;
 const CATALOGUE_WAIT_MS = 10_000;
-
-/** @type {Partial<Record<string, string>>} */
-const REFUSALS = {
-  'unseen-bid': 'The lot stays open: another bid came first. Look, then press again.',
-  'over-limit': 'Not taken: that is past the bidder’s limit, which you can raise under “Bidders”.',
-  'too-low': 'Not taken: that amount has been bid already.',
-};
 
 /** @param {Lot} lot */
 function requireOpen({ lot, state }) {
@@ -31,38 +28,26 @@ function requireOpen({ lot, state }) {
 }
 
 export class Actions {
-  /** Whether all actions so far have succeeded. */
-  #queue = Promise.resolve(true);
-  #queued = 0;
-  /**
-   * The bidding after this console's last action. The clerk caused it, so it needs no reading time.
-   * @type {Pick<Lot, 'lot' | 'bid' | 'source'> | null}
-   */
-  #own = null;
-  #note = find('#feedback');
-  /** What the queued actions have done so far. */
-  #done = /** @type {string[]} */ ([]);
-  #undoDialog = new FormDialog('#undo-dialog');
   #api;
   #book;
   #sale;
   #desk;
+  #queue;
+  #paddles;
 
-  /**
-   * @param {ClerkApi} api
-   * @param {Book} book
-   * @param {Desk} desk
-   */
-  constructor(api, book, desk) {
+  /** @param {{api: ClerkApi, book: Book, desk: Desk, queue: ActionQueue, paddles: Paddles}} parts */
+  constructor({ api, book, desk, queue, paddles }) {
     this.#api = api;
     this.#sale = book.sale;
     this.#book = book;
     this.#desk = desk;
+    this.#queue = queue;
+    this.#paddles = paddles;
     let shown = desk.lot?.lot;
     this.#sale.watch(() => {
       // Another clerk has moved on.
-      const isOutdated = desk.lot?.lot !== shown && !this.#note.textContent?.startsWith(`Lot ${desk.lot?.lot} `);
-      if (isOutdated && this.#queued === 0) this.report('');
+      const isOutdated = desk.lot?.lot !== shown && !queue.text.startsWith(`Lot ${desk.lot?.lot} `);
+      if (isOutdated && queue.isEmpty) queue.report('');
       shown = desk.lot?.lot;
     });
   }
@@ -72,26 +57,47 @@ export class Actions {
    * @param {'floor' | 'phone'} source
    */
   bid(seen, source) {
-    const { lot, terms, paddle } = seen;
+    const { terms, paddle, pressedAt } = seen;
     this.#desk.paddle = '';
-    this.#run(async () => {
+    this.#runOnLot(seen, async (lot) => {
       requireOpen(lot);
       if (source === 'phone' && !paddle) throw new Error('Type the telephone bidder’s paddle, then press T.');
-      if (!this.#isKnown(seen)) throw new Error(`Not taken: ${JUST_CHANGED}`);
+      if (!this.#desk.guard.knows(lot, pressedAt)) {
+        const remedy = source === 'floor' && lot.source === 'online' ? ' X gives the room the internet’s bid.' : '';
+        throw new Error(`Not taken: ${JUST_CHANGED}${remedy}`);
+      }
       if (isSamePaddle(lot.leader, paddle) && lot.reserve_met) {
         throw new Error(`Not taken: ${bidderText(lot.leader)} leads already.`);
       }
+      if (paddle) await this.#paddles.confirm(paddle, 'Not taken');
       const bid = { id: randomId(), source, subject: paddle || undefined, amount: lot.minimum };
-      const { seq } = await this.#api.change('POST', lotPath(lot.lot, 'bids'), bid);
-      this.#own = { lot: lot.lot, bid: seq, source };
+      await this.#change(lot, pressedAt, ['POST', ['bids'], bid]);
       const bidText = `${SOURCES[source]} bid of ${formatAmount(bid.amount, terms)}`;
       return `${joined(bidText, bidderText(paddle || null))}.`;
     });
   }
 
+  /**
+   * Gives the room the amount of the leading internet bid.
+   * @param {Seen} seen
+   */
+  giveToRoom(seen) {
+    const { terms, paddle, pressedAt } = seen;
+    this.#desk.paddle = '';
+    this.#runOnLot(seen, async (lot) => {
+      requireOpen(lot);
+      if (lot.source !== 'online') throw new Error('Not taken: X is for a leading internet bid. F takes a floor bid.');
+      if (!this.#desk.guard.mayReplace(lot, seen)) throw new Error(`Not taken: ${JUST_CHANGED}`);
+      if (paddle) await this.#paddles.confirm(paddle, 'Not taken');
+      const bid = { id: randomId(), source: 'floor', subject: paddle || undefined, replaces: lot.bid };
+      await this.#change(lot, pressedAt, ['POST', ['bids'], bid]);
+      return `The room has the bid of ${formatAmount(lot.price, terms)}, in place of the internet.`;
+    });
+  }
+
   /** @param {Seen} seen */
-  warn({ lot }) {
-    this.#run(async () => {
+  warn(seen) {
+    this.#runOnLot(seen, async (lot) => {
       requireOpen(lot);
       await this.#api.change('POST', lotPath(lot.lot, 'warn'));
       return `Fair warning on lot ${lot.lot}.`;
@@ -100,94 +106,154 @@ export class Actions {
 
   /** @param {Seen} seen */
   hammer(seen) {
-    const { lot, paddle } = seen;
+    const { terms, paddle, pressedAt } = seen;
     this.#desk.paddle = '';
-    this.#run(async () => {
+    this.#runOnLot(seen, async (lot) => {
       requireOpen(lot);
-      const hasSeenBidding = lot.bid === null ? seen.isRead : this.#isKnown(seen);
-      if (!hasSeenBidding) throw new Error(`No hammer: ${JUST_CHANGED}`);
+      if (!this.#desk.guard.hasSeen(lot, seen)) throw new Error(`No hammer: ${JUST_CHANGED}`);
       if (paddle && lot.source !== 'floor' && !isSamePaddle(lot.leader, paddle)) {
         throw new Error(`No hammer: ${bidderText(paddle)} does not lead (${leaderText(lot) || 'no bids'}).`);
       }
-      const subject = lot.source === 'floor' && paddle ? paddle : undefined;
-      await this.#changeLot('POST', lot.lot, ['close'], { seq: lot.bid, subject });
+      const isBelowReserve = lot.bid !== null && !lot.reserve_met;
+      const sellsBelow = isBelowReserve && (await this.#askToSell(lot, terms));
+      const buyer = lot.source === 'floor' && (sellsBelow || !isBelowReserve) ? paddle : '';
+      // The hammer does not wait for a question about the buyer, unless it would fall to another paddle.
+      const asksAfterwards = buyer !== '' && lot.leader === UNNAMED && !this.#paddles.accepts(buyer);
+      const subject = asksAfterwards ? '' : buyer;
+      if (subject) await this.#paddles.confirm(subject, 'No hammer');
+      const close = { seq: lot.bid, subject: subject || undefined, below_reserve: sellsBelow || undefined };
+      await this.#change(lot, pressedAt, ['POST', ['close'], close]);
+      if (asksAfterwards) await this.#sellTo(lot, buyer, pressedAt);
       return `Hammer on lot ${lot.lot}.`;
     });
   }
 
+  /**
+   * Whether to sell below the reserve. Throws if the lot is to stay open.
+   * @param {Lot} lot
+   * @param {Sale} terms
+   */
+  async #askToSell(lot, terms) {
+    const price = formatAmount(lot.price, terms);
+    const reserve = this.#book.secretsOf(lot)?.reserve;
+    const text = `The bid of ${price} is below the reserve${reserve ? ` of ${formatAmount(reserve, terms)}` : ''}.`;
+    const answers = { p: 'Close it unsold', y: `Sell at ${price}`, escape: 'Keep it open' };
+    const answer = await askClerk('Sell below the reserve?', text, answers);
+    if (answer === 'escape') throw new Error(`No hammer: lot ${lot.lot} stays open.`);
+    return answer === 'y';
+  }
+
   /** @param {Seen} seen */
-  pass({ lot, isRead }) {
-    this.#run(async () => {
+  pass(seen) {
+    this.#runOnLot(seen, async (lot) => {
       requireOpen(lot);
-      if (!isRead) throw new Error(`Not passed: ${JUST_CHANGED}`);
-      await this.#changeLot('POST', lot.lot, ['pass'], { seq: lot.bid ?? 0 });
+      if (!this.#desk.guard.hasSeen(lot, seen)) throw new Error(`Not passed: ${JUST_CHANGED}`);
+      await this.#change(lot, seen.pressedAt, ['POST', ['pass'], { seq: lot.bid ?? 0 }]);
       return `Lot ${lot.lot} is passed.`;
     });
   }
 
   /** @param {Seen} seen */
   undo(seen) {
-    const { lot, terms } = seen;
-    this.#run(async () => {
-      const isOwnBid = lot.state === 'open' && this.#isKnown(seen);
-      if (!seen.isRead && !isOwnBid) throw new Error(`Nothing undone: ${JUST_CHANGED}`);
-      this.#own = null;
+    const { terms, pressedAt } = seen;
+    this.#runOnLot(seen, async (lot) => {
+      if (!this.#desk.guard.knows(lot, pressedAt)) throw new Error(`Nothing undone: ${JUST_CHANGED}`);
       if (lot.state === 'closed') {
-        await this.#changeLot('POST', lot.lot, ['reopen']);
+        await this.#change(lot, pressedAt, ['POST', ['reopen']]);
         return `Lot ${lot.lot} is open again.`;
       }
-      if (lot.bid === null) throw new Error('This lot has no bid to take back. G reopens an earlier lot.');
-      const { bid } = lot;
-      const retract = async () => {
-        await this.#changeLot('DELETE', lot.lot, ['bids', bid]);
-        return `The bid of ${formatAmount(lot.price, terms)} is taken back.`;
-      };
-      const maximum = await this.#maximumBehind(lot);
-      if (!maximum) return retract();
-      const whose = joined(bidderText(maximum.subject), maximum.name);
-      setText(
-        '#undo-text',
-        `This bid goes only with the maximum of ${formatAmount(maximum.amount, terms)} (${whose}).`,
-      );
-      this.#undoDialog.open({}, 'keep', async () => {
-        const retracted = await retract();
-        this.report(`${retracted} Its maximum is removed.`);
-      });
-      return 'Nothing undone.';
+      if (lot.bid === null) {
+        throw new Error('This lot has no bid to take back. B puts it back among the waiting; G reopens an earlier lot.');
+      }
+      const choice = lot.source === 'max' ? await this.#askAboutMaximum(lot, terms) : null;
+      if (choice === 'escape') return 'Nothing undone.';
+      if (choice === 'b') return this.#returnToWaiting(lot, pressedAt);
+      await this.#change(lot, pressedAt, ['DELETE', ['bids', lot.bid]]);
+      const maximum = choice === 'y' ? ' Its maximum is removed.' : '';
+      return `The bid of ${formatAmount(lot.price, terms)} is taken back.${maximum}`;
     });
   }
 
   /**
-   * The maximum that would be removed together with a lot's leading bid.
+   * Asks first if a maximum would go with the lot's leading bid. Returns the answer's key, or null without a question.
    * @param {Lot} lot
+   * @param {Sale} terms
    */
-  async #maximumBehind(lot) {
-    if (lot.source !== 'max') return undefined;
-    await this.#sale.refresh(lot.lot);
+  async #askAboutMaximum(lot, terms) {
+    if (this.#book.secretsOf(lot)?.revision !== lot.revision) await this.#sale.refresh(lot.lot);
     const secrets = this.#book.secretsOf(lot);
     if (secrets?.bid !== lot.bid) throw new Error(`Nothing undone: ${JUST_CHANGED}`);
-    return secrets.maximums.find((maximum) => maximum.goes_with_bid);
+    const maximum = secrets.maximums.find(({ goes_with_bid: goesWithBid }) => goesWithBid);
+    if (!maximum) return null;
+    const whose = joined(bidderText(maximum.subject), maximum.name);
+    const text = `This bid goes only with the maximum of ${formatAmount(maximum.amount, terms)} (${whose}).`;
+    const hasOnlyHouseBids = secrets.history.filter(({ source }) => source === 'max').length === lot.bids;
+    const back = hasOnlyHouseBids ? { b: 'Put the lot back, with its maximums' } : undefined;
+    const title = back ? 'Was the lot opened by mistake?' : 'Remove a maximum?';
+    return askClerk(title, text, { escape: 'Change nothing', ...back, y: 'Remove the bid and the maximum' });
+  }
+
+  /**
+   * Puts a lot that was opened by mistake back among the waiting.
+   * @param {Seen} seen
+   */
+  putBack(seen) {
+    this.#runOnLot(seen, async (lot) => {
+      requireOpen(lot);
+      // The server refuses this for a lot with a bidder's own bid, so only another lot could be a surprise.
+      const isMeant = lot.lot === seen.lot.lot || this.#desk.guard.knows(lot, seen.pressedAt);
+      if (!isMeant) throw new Error(`Not put back: ${JUST_CHANGED}`);
+      return this.#returnToWaiting(lot, seen.pressedAt);
+    });
+  }
+
+  /**
+   * @param {Lot} lot
+   * @param {number} pressedAt
+   */
+  async #returnToWaiting(lot, pressedAt) {
+    await this.#change(lot, pressedAt, ['POST', ['wait']]);
+    this.#desk.pick(null);
+    return `Lot ${lot.lot} is waiting again, with all its maximums.`;
   }
 
   /** @param {Seen} seen */
-  nameBuyer({ lot, paddle }) {
+  nameBuyer({ lot, paddle, pressedAt }) {
     this.#desk.paddle = '';
-    this.#run(async () => {
-      await this.#changeLot('PATCH', lot.lot, [], { buyer: paddle });
+    this.#queue.run(async () => {
+      await this.#sellTo(lot, paddle, pressedAt);
       return `Lot ${lot.lot} goes to ${bidderText(paddle)}.`;
     });
+  }
+
+  /**
+   * @param {Lot} lot
+   * @param {string} buyer
+   * @param {number} pressedAt
+   */
+  async #sellTo(lot, buyer, pressedAt) {
+    await this.#paddles.confirm(buyer, `Lot ${lot.lot} is sold, but its buyer is not entered`);
+    await this.#change(lot, pressedAt, ['PATCH', [], { buyer }]);
   }
 
   /** @param {Seen} seen */
   next(seen) {
     if (seen.paddle && seen.lot.leader === UNNAMED && seen.lot.outcome === 'sold') this.nameBuyer(seen);
     this.#desk.paddle = '';
-    this.#run(async () => {
+    this.#queue.run(async () => {
       if (!this.#sale.hasCatalogue) await Promise.race([this.#sale.reload(), pause(CATALOGUE_WAIT_MS)]);
       if (!this.#sale.hasCatalogue) throw new Error('The catalogue is still loading.');
       const [next] = this.#sale.waiting;
       if (!next) throw new Error('No lot is waiting.');
-      return this.open(next.lot);
+      return this.open(next, seen.pressedAt);
+    });
+  }
+
+  /** @param {Seen} seen */
+  stopCountdown({ lot, pressedAt }) {
+    this.#queue.run(async () => {
+      await this.#change(lot, pressedAt, ['PATCH', [], { closes_at: null }]);
+      return 'The countdown is stopped.';
     });
   }
 
@@ -196,114 +262,79 @@ export class Actions {
    * @param {string} seq
    */
   removeMax(name, seq) {
-    this.#run(async () => {
-      await this.#changeLot('DELETE', name, ['bids', seq]);
+    this.#queue.run(async () => {
+      await this.#api.change('DELETE', lotPath(name, 'bids', seq));
+      await this.#sale.refresh(name);
       return 'The maximum is removed.';
     });
   }
 
   /**
    * Opens or reopens a lot, unless another still waits for its hammer. Throws a refusal.
-   * @param {string} name
+   * @param {Lot} lot
+   * @param {number} pressedAt
    */
-  async open(name) {
-    const pending = this.#sale.open.find((other) => other.lot !== name && !other.closes_at);
+  async open(lot, pressedAt = performance.now()) {
+    const pending = this.#sale.open.find((other) => other.lot !== lot.lot && (!other.closes_at || other.countdown));
     if (pending) {
       this.#desk.pick(pending.lot);
       throw new Error(`Lot ${pending.lot} is still open: close it with H or P first.`);
     }
-    const isClosed = this.#sale.lot(name)?.state === 'closed';
-    await this.#changeLot('POST', name, [isClosed ? 'reopen' : 'open']);
-    this.#own = { lot: name, bid: null, source: null };
-    this.#desk.pick(name);
-    return `Lot ${name} is open.`;
+    await this.#change(lot, pressedAt, ['POST', [lot.state === 'closed' ? 'reopen' : 'open']]);
+    this.#desk.pick(lot.lot);
+    return `Lot ${lot.lot} is open.`;
   }
 
   /**
    * Throws a refusal.
    * @param {Lot} lot
-   * @param {number} amount
+   * @param {{amount?: number, step?: number | null}} ask
    */
-  async ask(lot, amount) {
-    await this.#changeLot('PUT', lot.lot, ['ask'], { amount });
-    this.#own = lot;
+  ask(lot, ask) {
+    return this.#change(lot, performance.now(), ['PUT', ['ask'], ask]);
   }
 
   /**
    * Throws a refusal.
-   * @param {string} name
+   * @param {Lot} lot
+   * @param {number} seconds
+   */
+  countDown(lot, seconds) {
+    return this.#change(lot, performance.now(), ['POST', ['countdown'], { duration: `${seconds}s` }]);
+  }
+
+  /**
+   * Throws a refusal.
+   * @param {Lot} lot
    * @param {string} subject
    * @param {number} amount
    */
-  async commission(name, subject, amount) {
-    await this.#changeLot('POST', name, ['bids'], { id: randomId(), source: 'max', subject, amount });
+  async commission(lot, subject, amount) {
+    await this.#paddles.confirm(subject, 'Not in the book');
+    const maximum = { id: randomId(), source: 'max', subject, amount };
+    await this.#change(lot, performance.now(), ['POST', ['bids'], maximum]);
   }
 
   /**
-   * Tells the clerk what has been done.
-   * @param {string} text
-   */
-  report(text) {
-    showNote(this.#note, text, '');
-  }
-
-  /**
-   * Whether the clerk knows the bidding: it was on the screen for long enough, or this console caused it.
+   * Queues an action for the lot that is on the desk when its turn comes.
    * @param {Seen} seen
+   * @param {(lot: Lot) => Promise<string>} action
    */
-  #isKnown({ lot, isRead }) {
-    const own = this.#own;
-    return isRead || (own?.lot === lot.lot && own.bid === lot.bid && own.source === lot.source);
+  #runOnLot(seen, action) {
+    this.#queue.run(() => action(this.#desk.lot ?? seen.lot));
   }
 
   /**
-   * Also fetches the lot, so that the next action finds it changed although the feed may lag.
-   * @param {Parameters<ClerkApi['change']>[0]} method
-   * @param {string} name
-   * @param {(string | number)[]} below
-   * @param {object} [content]
+   * Also fetches the lot, so that the next key finds it changed although the feed may lag, and tells the guard.
+   * @param {Lot} before
+   * @param {number} pressedAt
+   * @param {LotRequest} request
    */
-  async #changeLot(method, name, below, content) {
-    await this.#api.change(method, lotPath(name, ...below), content);
-    await this.#sale.refresh(name);
-  }
-
-  /**
-   * Runs actions in the order of their keys. Those that wait behind one that fails are dropped.
-   * @param {() => Promise<string>} action returns what it has done
-   */
-  #run(action) {
-    const earlier = this.#queued > 0 ? this.#queue : Promise.resolve(true);
-    if (this.#queued === 0) this.#done = [];
-    this.#setQueued(this.#queued + 1);
-    this.#queue = earlier.then(async (mayGoOn) => {
-      const hasSucceeded = mayGoOn && (await this.#attempt(action));
-      this.#setQueued(this.#queued - 1);
-      return hasSucceeded;
-    });
-  }
-
-  /** @param {number} count */
-  #setQueued(count) {
-    this.#queued = count;
-    find('#keys').ariaBusy = String(count > 0);
-  }
-
-  /** @param {() => Promise<string>} action */
-  async #attempt(action) {
-    const slow = setTimeout(() => showNote(this.#note, 'Waiting for the server…', 'warn'), SLOW_MS);
-    try {
-      const text = await action();
-      this.#done.push(text);
-      this.report(text);
-      return true;
-    } catch (error) {
-      const reason = /** @type {{members?: {reason?: string}}} */ (error).members?.reason;
-      const dropped = this.#queued > 1 ? [`${counted(this.#queued - 1, 'later key')} did nothing.`] : [];
-      showNote(this.#note, [...this.#done, REFUSALS[reason ?? ''] ?? sentenceOf(error), ...dropped].join(' '));
-      return false;
-    } finally {
-      clearTimeout(slow);
-    }
+  async #change(before, pressedAt, [method, below, content]) {
+    const { seq } = await this.#api.change(method, lotPath(before.lot, ...below), content);
+    await this.#sale.refresh(before.lot);
+    const after = this.#book.secretsOf(before);
+    if (after) this.#desk.guard.acted({ pressedAt, seq, before, after });
+    this.#sale.repaint();
   }
 }

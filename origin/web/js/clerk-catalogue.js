@@ -1,8 +1,9 @@
 // The table of all lots, with their reserves and strongest maximums.
+import { perUnitText } from './clerk-units.js';
 import { LotList } from './lot-list.js';
 import { OUTCOMES, rangeText, scheduleText } from './lot-text.js';
 import { amountCell, cell, figureCell, lotTableRow } from './table.js';
-import { find } from './ui.js';
+import { element, find } from './ui.js';
 
 /** @import { Lot, Sale } from '../sdk/types.js' */
 /** @import { Book } from './clerk-book.js' */
@@ -27,7 +28,9 @@ export function showCatalogue(book) {
       const terms = /** @type {Sale} */ (sale.terms);
       const amounts = [lot.start, secrets?.reserve, secrets?.maximums[0]?.amount];
       const cells = amounts.map((amount) => amountCell(amount, terms));
-      return lotTableRow(lot, figureCell(rangeText(lot, terms)), ...cells, cell(stateText(lot)));
+      const estimate = figureCell(rangeText(lot, terms));
+      if (lot.unit) estimate.append(element('small', {}, perUnitText(lot)));
+      return lotTableRow(lot, estimate, ...cells, cell(stateText(lot)));
     },
   });
   sale.watch(() => {

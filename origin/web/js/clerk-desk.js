@@ -1,21 +1,21 @@
 // The lot in front of the clerk, and the record of what the console showed when a key was pressed.
 import { formatAmount } from './amounts.js';
+import { KeyGuard, READING_MS } from './clerk-guard.js';
+import { wholeText } from './clerk-units.js';
 import { OUTCOMES, SOURCES, UNNAMED, bidderText, joined, leaderText } from './lot-text.js';
 import { LotHeading } from './lot-view.js';
-import { ReadingTime } from './press.js';
-import { find, setText } from './ui.js';
+import { find, setText, timerText } from './ui.js';
 
 /** @import { Room } from '../sdk/headwater.js' */
 /** @import { Lot, Sale } from '../sdk/types.js' */
 /** @import { Book } from './clerk-book.js' */
 
 /**
- * What the clerk had on the screen. `isRead` is false if the bidding had only just changed.
- * @typedef {{lot: Lot, terms: Sale, paddle: string, isRead: boolean}} Seen
+ * What the clerk had on the screen when a key went down, and that moment by the page's clock.
+ * @typedef {{lot: Lot, terms: Sale, paddle: string, pressedAt: number}} Seen
  */
 
-/** Time to notice a bid and hold back a key that is already on its way. */
-const READING_MS = 600;
+const COUNTDOWN_EVERY_MS = 100;
 
 /**
  * @param {string} selector
@@ -48,6 +48,7 @@ function undoHint(lot, price) {
 }
 
 export class Desk {
+  guard = new KeyGuard();
   /** @type {{lot: Lot, terms: Sale} | null} */
   #shown = null;
   /**
@@ -56,7 +57,7 @@ export class Desk {
    */
   #picked = null;
   #paddle = find('#paddle', HTMLInputElement);
-  #reading = new ReadingTime(READING_MS, () => this.#showKeys());
+  #room;
   #heading;
   #book;
 
@@ -66,7 +67,9 @@ export class Desk {
    */
   constructor(room, book) {
     this.#heading = new LotHeading(room);
+    this.#room = room;
     this.#book = book;
+    setInterval(() => this.#showCountdown(), COUNTDOWN_EVERY_MS);
     book.sale.watch(() => this.#show());
     this.#paddle.addEventListener('input', () => this.#showKeys());
   }
@@ -101,7 +104,7 @@ export class Desk {
    * @returns {Seen | null}
    */
   look({ timeStamp }) {
-    return this.#shown && { ...this.#shown, paddle: this.paddle, isRead: this.#reading.isOver(timeStamp) };
+    return this.#shown && { ...this.#shown, paddle: this.paddle, pressedAt: timeStamp };
   }
 
   #show() {
@@ -109,8 +112,7 @@ export class Desk {
     const { terms } = this.#book.sale;
     this.#heading.show(lot, terms);
     this.#shown = lot && terms ? { lot, terms } : null;
-    // The reading time also starts again when the clerk returns from another tab of the console.
-    this.#reading.show(JSON.stringify([lot?.lot, lot?.state, lot?.bid, lot?.minimum, find('#rostrum').hidden]));
+    this.#tellGuard(lot);
     if (!lot || !terms) return;
 
     const isOpen = lot.state === 'open';
@@ -121,11 +123,43 @@ export class Desk {
     setText('#standing', standing);
     setText('#standing-detail', detail);
     setText('#price', price);
+    setText('#whole', price && wholeText(lot, terms));
+    setText('#ask-step', lot.step && lot.state !== 'closed' ? `Step ${formatAmount(lot.step, terms)}` : '');
     setText('#ask', lot.state === 'closed' ? '–' : formatAmount(lot.minimum, terms));
     find('#summary').dataset.source = source;
     setText('#summary', isOpen ? joined(`Lot ${lot.lot}`, price, leaderText(lot)) : '');
     this.#showReserve(lot, terms);
+    this.#showCountdown();
     this.#showKeys();
+  }
+
+  /** @param {Lot | undefined} lot */
+  #tellGuard(lot) {
+    // The reading time starts again when the clerk returns from another tab of the console.
+    const inView = find('#rostrum').hidden ? undefined : lot;
+    const secrets = inView && this.#book.secretsOf(inView);
+    this.guard.show(inView, secrets?.maximums ?? [], performance.now());
+    // It counts from the next frame: a hidden or stalled page shows nothing.
+    requestAnimationFrame(() => {
+      const now = performance.now();
+      if (this.guard.painted(now)) this.#showKeysAt(now + READING_MS);
+    });
+  }
+
+  /** @param {number} time */
+  #showKeysAt(time) {
+    const leftMs = time - performance.now();
+    if (leftMs > 0) setTimeout(() => this.#showKeysAt(time), Math.ceil(leftMs));
+    else this.#showKeys();
+  }
+
+  #showCountdown() {
+    const lot = this.#shown?.lot;
+    const endsAt = lot?.state === 'open' && lot.countdown ? lot.closes_at : null;
+    const seconds = endsAt ? Math.ceil(Math.max(endsAt - this.#room.time, 0) / 1000) : null;
+    const left = seconds === null ? '' : timerText(seconds);
+    setText('#time-left', left && this.#book.sale.isPaused ? 'Paused' : left);
+    setText('#count-down span', left ? 'Stop countdown' : 'Countdown');
   }
 
   /** @param {Lot} lot */
@@ -164,21 +198,25 @@ export class Desk {
     if (!this.#shown) return;
     const { lot, terms } = this.#shown;
     const isOpen = lot.state === 'open';
-    const isRead = this.#reading.isOver();
+    const now = performance.now();
+    const isKnown = this.guard.knows(lot, now);
+    const isSeen = this.guard.hasSeen(lot, { lot, pressedAt: now });
+    const takesBids = isOpen && !this.#book.sale.isPaused;
     const ask = formatAmount(lot.minimum, terms);
     const price = formatAmount(lot.price, terms);
     const paddle = bidderText(this.paddle || null);
-    const wouldSell = lot.bid !== null && lot.reserve_met;
-    const hammerHint = wouldSell ? `Sell at ${price}` : 'Close unsold';
+    const unsoldHint = lot.bid === null ? 'Close unsold' : 'Below the reserve';
+    const hammerHint = lot.bid !== null && lot.reserve_met ? `Sell at ${price}` : unsoldHint;
     const undone = undoHint(lot, price);
-    const awaitsHammer = isOpen && !lot.closes_at;
+    const awaitsHammer = isOpen && (!lot.closes_at || Boolean(lot.countdown));
     const [next] = this.#book.sale.waiting;
-    showKey('#floor', isOpen, isOpen ? joined(ask, paddle) : '');
-    showKey('#phone', isOpen, isOpen ? joined(ask, paddle || 'Paddle first') : '');
+    showKey('#floor', takesBids, isOpen ? joined(ask, paddle) : '');
+    showKey('#phone', takesBids, isOpen ? joined(ask, paddle || 'Paddle first') : '');
     showKey('#warn', isOpen, isOpen && lot.warning ? 'Given' : '');
-    showKey('#hammer', isOpen && isRead, isOpen ? hammerHint : '');
-    showKey('#undo', undone !== '' && isRead, undone);
+    showKey('#hammer', takesBids && isSeen, isOpen ? hammerHint : '');
+    showKey('#undo', undone !== '' && isKnown, undone);
     showKey('#next-lot', Boolean(next) && !awaitsHammer, next ? `Open lot ${next.lot}` : '');
-    find('#pass').ariaDisabled = String(!isOpen || !isRead);
+    find('#pass').ariaDisabled = String(!isOpen || !isSeen);
+    find('#to-room').ariaDisabled = String(!takesBids || lot.source !== 'online');
   }
 }

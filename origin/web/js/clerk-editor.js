@@ -10,9 +10,10 @@ import { find, setText } from './ui.js';
 /** @import { Sale } from '../sdk/types.js' */
 /** @import { ClerkApi } from './clerk-api.js' */
 /** @import { Book } from './clerk-book.js' */
+/** @import { Paddles } from './clerk-paddles.js' */
 /** @import { ClerkLot } from './types.js' */
 
-const TEXTS = /** @type {const} */ (['lot', 'title', 'description', 'image']);
+const TEXTS = /** @type {const} */ (['lot', 'title', 'description', 'condition', 'unit', 'extend_group']);
 const AMOUNTS = /** @type {const} */ (['start', 'reserve', 'estimate_low', 'estimate_high']);
 const TIMES = /** @type {const} */ (['opens_at', 'closes_at']);
 
@@ -35,6 +36,8 @@ function fieldsOf(lot, terms) {
     ...TEXTS.map((name) => [name, lot[name] ?? '']),
     ...AMOUNTS.map((name) => [name, fieldAmount(lot[name] ?? null, terms)]),
     ...TIMES.map((name) => [name, lot[name] ? localTime(lot[name]) : '']),
+    ['images', (lot.images ?? [lot.image ?? '']).join('\n')],
+    ['quantity', String(lot.quantity ?? '')],
     ['buyer', lot.outcome === 'sold' && lot.leader !== UNNAMED ? lot.leader : ''],
   ]);
 }
@@ -46,6 +49,8 @@ function fieldsOf(lot, terms) {
  */
 function memberOf(name, text, terms) {
   if (text === '') return null;
+  if (name === 'images') return text.split(/\s*\n\s*/);
+  if (name === 'quantity') return Number(text);
   if (AMOUNTS.some((field) => field === name)) return requireAmount(text, terms);
   return TIMES.some((field) => field === name) ? new Date(text).getTime() : text;
 }
@@ -54,8 +59,9 @@ function memberOf(name, text, terms) {
  * Returns a function that opens the dialog for a lot, or for a new one, with the focus on a field.
  * @param {ClerkApi} api
  * @param {Book} book
+ * @param {Paddles} paddles
  */
-export function startEditor(api, book) {
+export function startEditor(api, book, paddles) {
   const { sale } = book;
   const dialog = new FormDialog('#lot-dialog');
   const withdraw = find('#withdraw');
@@ -109,12 +115,16 @@ export function startEditor(api, book) {
 
     const secrets = lot && book.secretsOf(lot);
     const values = fieldsOf(lot ? { ...secrets, ...lot, reserve: secrets?.reserve } : {}, terms);
+    // A start that follows from the terms is not the lot's own.
+    dialog.field('start').placeholder = secrets?.is_start_derived ? values.start : '';
+    if (secrets?.is_start_derived) values.start = '';
     /** @type {Map<string, string>} as the fields hold them */
     const before = new Map();
     dialog.open(values, focused, async () => {
       // Only what was changed is sent: another clerk may have changed the rest.
       const changed = Object.keys(values).filter((field) => dialog.value(field) !== before.get(field));
       const members = Object.fromEntries(changed.map((field) => [field, memberOf(field, dialog.value(field), terms)]));
+      if (members.buyer) await paddles.confirm(dialog.value('buyer'), 'Not saved');
       if (name === null) {
         await api.change('POST', 'lots', [members]).catch((error) => {
           throw new Error(error.members?.errors?.[0]?.detail ?? error.members?.detail ?? error.message);

@@ -8,7 +8,7 @@ import { find } from './ui.js';
  * A key's character; by its position for digits that need Shift and for alphabets other than Latin.
  * @param {KeyboardEvent} event
  */
-function keyOf({ key, code }) {
+export function keyOf({ key, code }) {
   if (key === '#' || key === '?') return key;
   if (/^Digit\d$/.test(code)) return code.slice(-1);
   const isForeign = /^Key[A-Z]$/.test(code) && /^\P{ASCII}$/u.test(key);

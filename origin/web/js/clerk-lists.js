@@ -21,8 +21,9 @@ const REMINDERS_SHOWN = 4;
  */
 export function maximumRows(lot, terms) {
   if (!lot) return [];
-  return lot.maximums.map(({ seq, subject, name, amount, has_bid: hasBid }) => {
-    const bidder = element('span', {}, bidderText(subject), element('small', {}, name ?? ''));
+  return lot.maximums.map(({ seq, subject, name, amount, channel, has_bid: hasBid }) => {
+    const detail = joined(name, channel === 'commission' && 'Commission');
+    const bidder = element('span', {}, bidderText(subject), element('small', {}, detail));
     const isSpent = lot.bid !== null && subject !== lot.leader && amount < lot.minimum;
     const row = element('li', { 'data-id': seq, class: isSpent ? 'spent' : null }, bidder);
     row.append(element('b', {}, formatAmount(amount, terms)));

@@ -1,6 +1,7 @@
 // The results of a sale: its totals, each closed lot, and the files.
 import { withQuery } from '../sdk/request.js';
 import { formatAmount } from './amounts.js';
+import { perUnitText } from './clerk-units.js';
 import { offerFile } from './download.js';
 import { LotList } from './lot-list.js';
 import { OUTCOMES, SOURCES, UNNAMED, bidderText, joined } from './lot-text.js';
@@ -14,6 +15,13 @@ import { element, find, setText, showStats } from './ui.js';
 /** @import { Book } from './clerk-book.js' */
 
 const PAGE_SIZE = 50;
+const CHANNELS = { internet: 'Internet', floor: 'Floor', phone: 'Telephone', commission: 'Commission' };
+
+/** @param {Lot} lot a sold one */
+const hammerOf = (lot) => lot.hammer ?? lot.price;
+
+/** @param {Lot} lot a sold one */
+const totalOf = (lot) => lot.total ?? hammerOf(lot) + (lot.premium ?? 0);
 
 /**
  * @param {Book} book
@@ -22,15 +30,22 @@ const PAGE_SIZE = 50;
 function showFigures(book, terms) {
   const offered = book.sale.lots.filter(({ outcome }) => outcome === 'sold' || outcome === 'unsold');
   const sold = offered.filter(({ outcome }) => outcome === 'sold');
-  const hammer = sold.reduce((sum, { price }) => sum + price, 0);
-  const premium = sold.reduce((sum, lot) => sum + (lot.premium ?? 0), 0);
+  /** @param {(lot: Lot) => number} amountOf */
+  const sum = (amountOf) => {
+    const amount = sold.reduce((total, lot) => total + amountOf(lot), 0);
+    return formatAmount(amount, terms);
+  };
+  /** @param {string} channel */
+  const count = (channel) => String(sold.filter((lot) => book.secretsOf(lot)?.channel === channel).length);
   showStats(find('#figures'), [
     ['Lots sold', `${sold.length} of ${offered.length}`],
-    ['To internet bids', String(sold.filter(({ source }) => source === 'online').length)],
-    ['To maximums', String(sold.filter(({ source }) => source === 'max').length)],
-    ['Hammer total', formatAmount(hammer, terms)],
-    ['Buyer’s premium', formatAmount(premium, terms)],
-    ['Total', formatAmount(hammer + premium, terms)],
+    ['To the internet', count('internet')],
+    ['To commission bids', count('commission')],
+    ['Hammer total', sum(hammerOf)],
+    ['Buyer’s premium', sum(({ premium }) => premium ?? 0)],
+    ['Online fees', sum(({ fee }) => fee ?? 0)],
+    ['Tax', sum(({ tax }) => tax ?? 0)],
+    ['Total', sum(totalOf)],
   ]);
 }
 
@@ -74,17 +89,41 @@ export function showResults(room, api, book, { stream, token }) {
   };
 
   /** @param {Lot} lot */
+  const channelText = (lot) => {
+    const channel = book.secretsOf(lot)?.channel;
+    if (channel) return CHANNELS[channel];
+    return lot.source ? SOURCES[lot.source] : '';
+  };
+
+  /**
+   * @param {Lot} lot
+   * @param {Sale} terms
+   */
+  const underbidText = (lot, terms) => {
+    const { underbidder, underbid } = book.secretsOf(lot) ?? {};
+    if (!underbid) return '';
+    return joined(bidderText(underbidder ?? null) || 'Floor', formatAmount(underbid, terms));
+  };
+
+  /** @param {Lot} lot */
   const row = (lot) => {
     const terms = /** @type {Sale} */ (sale.terms);
     const isSold = lot.outcome === 'sold';
     const naming = { type: 'button', class: 'link warn', 'data-lot': lot.lot, 'data-field': 'buyer' };
+    const hammerCell = amountCell(isSold ? hammerOf(lot) : null, terms);
+    if (isSold && lot.unit) {
+      hammerCell.append(element('small', {}, `${formatAmount(lot.price, terms)} ${perUnitText(lot)}`));
+    }
     return lotTableRow(
       lot,
       cell(mark(OUTCOMES[lot.outcome ?? 'unsold'], isSold ? 'good' : '')),
       cell(lot.leader === UNNAMED ? element('button', naming, 'Name the buyer') : buyerText(lot)),
-      cell(isSold && lot.source ? SOURCES[lot.source] : ''),
-      amountCell(isSold ? lot.price : null, terms),
+      cell(isSold ? channelText(lot) : ''),
+      hammerCell,
       amountCell(lot.premium, terms),
+      amountCell(isSold ? (lot.fee ?? 0) + (lot.tax ?? 0) : null, terms),
+      amountCell(isSold ? totalOf(lot) : null, terms),
+      cell(underbidText(lot, terms)),
       cell(clipLink(lot)),
     );
   };
@@ -102,6 +141,7 @@ export function showResults(room, api, book, { stream, token }) {
     list.show();
   });
   playClips(room, token);
+  offerFile('#save-workbook', `${stream}-results.xlsx`, () => api.file('results.xlsx'));
   offerFile('#save-results', `${stream}-results.csv`, () => api.file('results.csv'));
   offerFile('#save-semicolons', `${stream}-results.csv`, () => api.file('results.csv?separator=semicolon'));
   offerFile('#save-log', `${stream}-private-log.ndjson`, () => api.file('log?private=1'));

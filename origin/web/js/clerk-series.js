@@ -11,10 +11,13 @@ import { element, find, setText, showNote } from './ui.js';
 /** @import { SaleState } from './sale-state.js' */
 /** @import { EarlierSale } from './types.js' */
 
+/** The forms of a sale's results: labels by the buttons' `data-form`. */
+const FORMS = { xlsx: 'XLSX', comma: 'CSV', semicolon: 'With semicolons' };
+
 /** @param {EarlierSale} earlier */
 function earlierRow({ sale, title, closed_at: closedAt, lots, sold }) {
-  const buttons = Object.entries({ comma: 'CSV', semicolon: 'With semicolons' }).map(([separator, label]) => {
-    const about = { 'data-sale': sale, 'data-separator': separator, 'aria-label': `Sale ${sale}: ${label}` };
+  const buttons = Object.entries(FORMS).map(([form, label]) => {
+    const about = { 'data-sale': sale, 'data-form': form, 'aria-label': `Sale ${sale}: ${label}` };
     return element('button', { type: 'button', class: 'small', ...about }, label);
   });
   return element(
@@ -58,8 +61,10 @@ export function showEarlierSales(api, sale, stream) {
   onClickOf(find('#earlier'), 'sale', async (number, { dataset }) => {
     showNote(note, '');
     try {
-      const results = await api.file(`results.csv?sale=${number}&separator=${dataset.separator}`);
-      saveFile(`${stream}-results-${number}.csv`, results);
+      const extension = dataset.form === 'xlsx' ? 'xlsx' : 'csv';
+      const separator = extension === 'csv' ? `&separator=${dataset.form}` : '';
+      const results = await api.file(`results.${extension}?sale=${number}${separator}`);
+      saveFile(`${stream}-results-${number}.${extension}`, results);
     } catch (error) {
       showNote(note, sentenceOf(error));
     }

@@ -8,10 +8,13 @@ import { Book } from './clerk-book.js';
 import { showCatalogue } from './clerk-catalogue.js';
 import { Desk } from './clerk-desk.js';
 import { startEditor } from './clerk-editor.js';
-import { startImport } from './clerk-import.js';
+import { Import } from './clerk-import.js';
 import { startKeys } from './clerk-keys.js';
 import { showLists } from './clerk-lists.js';
-import { startPrompts } from './clerk-prompts.js';
+import { startNotice } from './clerk-notice.js';
+import { Paddles } from './clerk-paddles.js';
+import { Prompts } from './clerk-prompts.js';
+import { ActionQueue } from './clerk-queue.js';
 import { showResults } from './clerk-results.js';
 import { offerNextSale, showEarlierSales } from './clerk-series.js';
 import { startTerms } from './clerk-terms.js';
@@ -25,14 +28,17 @@ const api = new ClerkApi(room, stream, token);
 const book = new Book(room, api);
 const { sale } = book;
 const desk = new Desk(room, book);
-const actions = new Actions(api, book, desk);
-const prompts = startPrompts(sale, actions);
-const edit = startEditor(api, book);
+const queue = new ActionQueue();
+const paddles = new Paddles(api, sale);
+const actions = new Actions({ api, book, desk, queue, paddles });
+const prompts = new Prompts(sale, actions, queue);
+const notice = startNotice(api, sale, queue);
+const edit = startEditor(api, book, paddles);
+const fileImport = new Import(api, sale);
 
 showLists(room, book, desk);
 announceBids(room);
 startTerms(api, sale);
-startImport(api, sale);
 showCatalogue(book);
 showResults(room, api, book, { stream, token });
 showEarlierSales(api, sale, stream);
@@ -47,9 +53,15 @@ startKeys(desk, {
   u: (seen) => actions.undo(seen),
   n: (seen) => actions.next(seen),
   enter: (seen) => actions.nameBuyer(seen),
-  a: prompts.ask,
-  c: prompts.commission,
-  g: prompts.go,
+  x: (seen) => actions.giveToRoom(seen),
+  b: (seen) => actions.putBack(seen),
+  a: (seen) => prompts.ask(seen, 'amount'),
+  s: (seen) => prompts.ask(seen, 'step'),
+  c: (seen) => prompts.commission(seen),
+  k: (seen) => prompts.countdown(seen),
+  g: () => prompts.go(),
+  m: notice.write,
+  z: notice.togglePause,
   r: ({ lot }) => edit(lot.lot, 'reserve'),
   e: ({ lot }) => edit(lot.lot, 'title'),
   '?': () => find('#help-dialog', HTMLDialogElement).showModal(),
@@ -62,6 +74,10 @@ find('#add-lot').addEventListener('click', () => edit(null, 'lot'));
 const selectTab = startTabs(() => {
   sale.repaint();
   loadBidders();
+});
+onClickOf(document.body, 'import', (kind) => {
+  selectTab('setup');
+  fileImport.offer(kind);
 });
 offerNextSale(api, sale, () => selectTab('setup'));
 sale.whenReplaced(() => {

@@ -1,5 +1,5 @@
 // Types shared by the pages' JSDoc. This file is neither embedded nor served.
-import type { BidSource, Lot } from '../sdk/types.js';
+import type { BidChannel, BidSource, Lot } from '../sdk/types.js';
 
 /** A running test pattern. */
 export interface Source {
@@ -21,6 +21,7 @@ export interface Maximum {
   amount: number;
   has_bid: boolean;
   goes_with_bid: boolean;
+  channel?: BidChannel | null;
 }
 
 /** A lot with what only a clerk may know. */
@@ -34,6 +35,14 @@ export interface ClerkLot extends Lot {
   history: { seq: number; subject: string | null; amount: number; source: BidSource }[];
   over_limit: boolean;
   clip: string | null;
+  // Older nodes omit the following.
+  /** Of the leading bid. */
+  channel?: BidChannel | null;
+  underbidder?: string | null;
+  /** For all units. */
+  underbid?: number | null;
+  /** The lot has no start of its own. */
+  is_start_derived?: boolean;
 }
 
 /** A bidder's name and limit. */
@@ -60,7 +69,14 @@ export interface EarlierSale {
   sold: number;
 }
 
-/** What is wrong in a catalogue file. */
+/** How the server has read a spreadsheet's header. */
+export interface ImportLayout {
+  headings?: { heading: string; column: string | null }[];
+  /** The columns that a heading can be mapped to. */
+  columns?: string[];
+}
+
+/** What is wrong in an imported file. */
 export interface ImportError {
   row: number | null;
   column: string | null;
