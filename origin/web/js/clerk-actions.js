@@ -163,7 +163,9 @@ export class Actions {
         return `Lot ${lot.lot} is open again.`;
       }
       if (lot.bid === null) {
-        throw new Error('This lot has no bid to take back. B puts it back among the waiting; G reopens an earlier lot.');
+        throw new Error(
+          'This lot has no bid to take back. B puts it back among the waiting; G reopens an earlier lot.',
+        );
       }
       const choice = lot.source === 'max' ? await this.#askAboutMaximum(lot, terms) : null;
       if (choice === 'escape') return 'Nothing undone.';

@@ -3,6 +3,7 @@ import { withQuery } from '../sdk/request.js';
 import { formatAmount } from './amounts.js';
 import { perUnitText } from './clerk-units.js';
 import { offerFile } from './download.js';
+import { costOfSold, sumOf } from './lot-cost.js';
 import { LotList } from './lot-list.js';
 import { OUTCOMES, SOURCES, UNNAMED, bidderText, joined } from './lot-text.js';
 import { mark } from './lot-view.js';
@@ -17,12 +18,6 @@ import { element, find, setText, showStats } from './ui.js';
 const PAGE_SIZE = 50;
 const CHANNELS = { internet: 'Internet', floor: 'Floor', phone: 'Telephone', commission: 'Commission' };
 
-/** @param {Lot} lot a sold one */
-const hammerOf = (lot) => lot.hammer ?? lot.price;
-
-/** @param {Lot} lot a sold one */
-const totalOf = (lot) => lot.total ?? hammerOf(lot) + (lot.premium ?? 0);
-
 /**
  * @param {Book} book
  * @param {Sale} terms
@@ -30,22 +25,18 @@ const totalOf = (lot) => lot.total ?? hammerOf(lot) + (lot.premium ?? 0);
 function showFigures(book, terms) {
   const offered = book.sale.lots.filter(({ outcome }) => outcome === 'sold' || outcome === 'unsold');
   const sold = offered.filter(({ outcome }) => outcome === 'sold');
-  /** @param {(lot: Lot) => number} amountOf */
-  const sum = (amountOf) => {
-    const amount = sold.reduce((total, lot) => total + amountOf(lot), 0);
-    return formatAmount(amount, terms);
-  };
+  const sum = sumOf(sold.map(costOfSold));
   /** @param {string} channel */
   const count = (channel) => String(sold.filter((lot) => book.secretsOf(lot)?.channel === channel).length);
   showStats(find('#figures'), [
     ['Lots sold', `${sold.length} of ${offered.length}`],
     ['To the internet', count('internet')],
     ['To commission bids', count('commission')],
-    ['Hammer total', sum(hammerOf)],
-    ['Buyer’s premium', sum(({ premium }) => premium ?? 0)],
-    ['Online fees', sum(({ fee }) => fee ?? 0)],
-    ['Tax', sum(({ tax }) => tax ?? 0)],
-    ['Total', sum(totalOf)],
+    ['Hammer total', formatAmount(sum.hammer, terms)],
+    ['Buyer’s premium', formatAmount(sum.premium, terms)],
+    ['Online fees', formatAmount(sum.fee, terms)],
+    ['Tax', formatAmount(sum.tax, terms)],
+    ['Total', formatAmount(sum.total, terms)],
   ]);
 }
 
@@ -110,7 +101,8 @@ export function showResults(room, api, book, { stream, token }) {
     const terms = /** @type {Sale} */ (sale.terms);
     const isSold = lot.outcome === 'sold';
     const naming = { type: 'button', class: 'link warn', 'data-lot': lot.lot, 'data-field': 'buyer' };
-    const hammerCell = amountCell(isSold ? hammerOf(lot) : null, terms);
+    const cost = isSold ? costOfSold(lot) : null;
+    const hammerCell = amountCell(cost?.hammer, terms);
     if (isSold && lot.unit) {
       hammerCell.append(element('small', {}, `${formatAmount(lot.price, terms)} ${perUnitText(lot)}`));
     }
@@ -120,9 +112,9 @@ export function showResults(room, api, book, { stream, token }) {
       cell(lot.leader === UNNAMED ? element('button', naming, 'Name the buyer') : buyerText(lot)),
       cell(isSold ? channelText(lot) : ''),
       hammerCell,
-      amountCell(lot.premium, terms),
-      amountCell(isSold ? (lot.fee ?? 0) + (lot.tax ?? 0) : null, terms),
-      amountCell(isSold ? totalOf(lot) : null, terms),
+      amountCell(cost?.premium, terms),
+      amountCell(cost && cost.fee + cost.tax, terms),
+      amountCell(cost?.total, terms),
       cell(underbidText(lot, terms)),
       cell(clipLink(lot)),
     );

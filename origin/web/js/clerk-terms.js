@@ -91,7 +91,9 @@ class TermsForm {
     for (const name of single) this.#field(name).value = String(terms[name] ?? '');
     this.#field('extend_by').value = terms.extend_by ? String(terms.extend_by / 1000) : '';
     this.#table.value = terms.table ?? OWN_TABLE;
-    this.#increments.show(terms.increments.map(({ from, step }) => [fieldAmount(from, terms), fieldAmount(step, terms)]));
+    this.#increments.show(
+      terms.increments.map(({ from, step }) => [fieldAmount(from, terms), fieldAmount(step, terms)]),
+    );
     this.#premium.show(terms.premium.map(({ from, percent }) => [fieldAmount(from, terms), String(percent)]));
   }
 
@@ -158,7 +160,11 @@ export function startTerms(api, sale) {
     // Only the server knows a currency's decimals, so a new currency is saved first, with the tables as they were.
     // Reading the form's tables beforehand throws on a typing error, while nothing has changed yet.
     form.readTables({ decimals: 3 });
-    const unit = await api.change('PUT', 'sale', { ...basics, increments: before?.increments, premium: before?.premium });
+    const unit = await api.change('PUT', 'sale', {
+      ...basics,
+      increments: before?.increments,
+      premium: before?.premium,
+    });
     return api.change('PUT', 'sale', { ...basics, ...form.readTables(unit) });
   };
 

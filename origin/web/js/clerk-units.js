@@ -1,5 +1,6 @@
 // How the console words a lot whose bids are for one unit.
 import { formatAmount } from './amounts.js';
+import { unitsOf } from './lot-cost.js';
 
 /** @import { Lot, Sale } from '../sdk/types.js' */
 
@@ -7,7 +8,7 @@ import { formatAmount } from './amounts.js';
  * `per head × 12`; empty unless bids are for one unit.
  * @param {Lot} lot
  */
-export const perUnitText = ({ unit, quantity }) => (unit ? `per ${unit} × ${quantity ?? 1}` : '');
+export const perUnitText = (lot) => (lot.unit ? `per ${lot.unit} × ${unitsOf(lot)}` : '');
 
 /**
  * `per head × 12 = €1,440`; empty unless bids are for one unit.
@@ -15,5 +16,5 @@ export const perUnitText = ({ unit, quantity }) => (unit ? `per ${unit} × ${qua
  * @param {Sale} terms
  */
 export function wholeText(lot, terms) {
-  return lot.unit ? `${perUnitText(lot)} = ${formatAmount(lot.price * (lot.quantity ?? 1), terms)}` : '';
+  return lot.unit ? `${perUnitText(lot)} = ${formatAmount(lot.price * unitsOf(lot), terms)}` : '';
 }

@@ -27,6 +27,7 @@ export async function shootSale(browser, { admin }) {
 
   await admin.must('PUT', 'sale', TERMS);
   await admin.must('POST', 'lots', spreadsheetOf(LOTS).buffer);
+  for (const paddle of ['31', '45']) await admin.must('PUT', `bidders/${paddle}`, {});
   await bidderWith('81').send({ kind: 'max-bid', lot: '1', amount: 10_000 });
   await admin.must('POST', 'lots/1/open', {});
   const clerk = await visit(Clerk, 'clerk', callerWith({ room: ['clerk'], sub: 'clerk' }), SCREEN);

@@ -198,7 +198,11 @@ step('before the sale, lots are corrected and withdrawn, and maximums are left',
   await ann.shows({ '#catalogue [data-id="2"] bdi': CORRECTED_TITLE, '#catalogue li:nth-child(9) b': '10' });
 
   await clerk.tab('Sale');
-  await clerk.prompt('c', '3', '77', '150');
+  // This house has entered no bidders, so it takes any paddle after the first question.
+  await page.keyboard.type('c3\t77\t150\n');
+  await clerk.shows({ '#question[open] h2': 'Paddle 77?' });
+  await clerk.keys('a', 'Paddle 77 bids up to €150 on lot 3.');
+  await page.locator('dialog[open]').waitFor({ state: 'detached' });
   await clerk.prompt('c', '1', '78', '5000');
   await page.getByRole('button', { name: 'Remove the maximum of Paddle 78' }).press('Enter');
   await clerk.shows({ '#feedback': 'The maximum is removed.', '#book': '' });
@@ -261,9 +265,9 @@ step('bids are taken back, a floor buyer is named, and maximums answer', async (
   await ben.closeSheet();
   await clerk.shows({ '#book': 'Paddle 12Ann Example€240Paddle 34Ben Müller€200' });
   await clerk.reads(220);
-  await clerk.keys('u', 'Nothing undone.');
-  await clerk.shows({ 'dialog[open] #undo-text': /maximum of €200 \(Paddle 34/ });
-  await clerk.page.keyboard.press('Enter');
+  await clerk.page.keyboard.type('u');
+  await clerk.shows({ 'dialog[open] #question-text': /maximum of €200 \(Paddle 34/ });
+  await clerk.keys('\n', 'Nothing undone.');
   await clerk.hammer(220);
   await expectSold('4', ANN, 'max', 220);
 });
@@ -272,8 +276,11 @@ step('reserves, a pass, an ask off the table, and a reopened lot', async () => {
   await clerk.next('5');
   await ben.bid(100);
   await ben.shows({ '#standing': 'You are leading', '#standing-detail': 'Reserve not met', '#bid': 'Bid €110' });
-  await clerk.shows({ '#standing': 'Internet bid', '#hammer small': 'Close unsold' });
-  await clerk.hammer(100);
+  await clerk.shows({ '#standing': 'Internet bid', '#hammer small': 'Below the reserve' });
+  await clerk.reads(100);
+  await clerk.page.keyboard.type('h');
+  await clerk.shows({ '#question[open] h2': 'Sell below the reserve?' });
+  await clerk.keys('p', 'Hammer on lot 5.');
   await expectUnsold('5');
 
   await clerk.next('6');
@@ -361,7 +368,9 @@ step('a second clerk works beside the first', async (t) => {
   await second.shows({ '#lot-number': 'Lot 17', '#next-lot small': 'Open lot 18' });
   await clerk.next('18');
   await second.reads(100);
-  await second.takes('46t', 100);
+  await second.page.keyboard.type('46t');
+  await second.shows({ '#question[open] h2': 'Paddle 46?' });
+  await second.keys('y', 'Telephone bid of €100 · Paddle 46.');
   await clerk.shows({ '#standing': 'Telephone bid' });
   await clerk.hammer(100);
   await expectSold('18', '46', 'phone', 100);
