@@ -89,13 +89,18 @@ export class Clerk extends SalePage {
   }
 
   /** Opens a dialog by its key, and fills one field after the other. */
-  async prompt(key, ...values) {
+  async submit(key, ...values) {
     await this.page.keyboard.type(key);
     for (const [index, value] of values.entries()) {
       if (index > 0) await this.page.keyboard.press('Tab');
       await this.page.keyboard.insertText(value);
     }
     await this.page.keyboard.press('Enter');
+  }
+
+  /** Like `submit`, and waits until the dialog has closed. */
+  async prompt(key, ...values) {
+    await this.submit(key, ...values);
     await this.page.locator('dialog[open]').waitFor({ state: 'detached' });
   }
 

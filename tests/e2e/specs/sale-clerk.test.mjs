@@ -229,7 +229,7 @@ test('an unknown paddle gets a question, which a house without a list of bidders
   await house.must('PUT', 'bidders/8', { name: 'Late Comer' });
   await clerk.takes('7t', 100);
   await clerk.takes('8t', 110);
-  await clerk.page.keyboard.type('c\t99\t500\n');
+  await clerk.submit('c', '2', '99', '500');
   await asks(clerk, 'Paddle 99?');
   assert.equal(await clerk.page.locator('#answers button').count(), 2);
   await clerk.page.keyboard.press('Enter');
@@ -243,7 +243,7 @@ test('an unknown paddle gets a question, which a house without a list of bidders
   await clerk.page.keyboard.type('17\n');
   await asks(clerk, 'Paddle 17?');
   await clerk.keys('y', 'Lot 2 goes to Paddle 17.');
-  await clerk.page.keyboard.type('e\t18\n');
+  await clerk.submit('e', 'Clock', '18');
   await asks(clerk, 'Paddle 18?');
   await clerk.page.keyboard.type('y');
   await clerk.shows({ '#standing-detail': 'Paddle 18' });

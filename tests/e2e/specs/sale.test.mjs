@@ -199,7 +199,7 @@ step('before the sale, lots are corrected and withdrawn, and maximums are left',
 
   await clerk.tab('Sale');
   // This house has entered no bidders, so it takes any paddle after the first question.
-  await page.keyboard.type('c3\t77\t150\n');
+  await clerk.submit('c', '3', '77', '150');
   await clerk.shows({ '#question[open] h2': 'Paddle 77?' });
   await clerk.keys('a', 'Paddle 77 bids up to €150 on lot 3.');
   await page.locator('dialog[open]').waitFor({ state: 'detached' });
