@@ -188,7 +188,7 @@ fn known(words: &[String], form: &Form) -> Option<Column> {
     find(&key).or_else(|| {
         // Photos are numbered, as in "Image 2".
         let unnumbered = key.replace(|letter: char| letter.is_ascii_digit(), "");
-        find(&unnumbered).filter(|&column| column == Column::Image)
+        (find(&unnumbered)? == Column::Image).then_some(Column::Images)
     })
 }
 

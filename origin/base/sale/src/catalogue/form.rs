@@ -59,7 +59,7 @@ pub(super) const LOTS: Form = Form {
         (Title, "title lottitle itemtitle itemname headline titel titre titulo titolo"),
         (Description, DESCRIPTION),
         (Condition, "condition conditionreport lotcondition zustand zustandsbericht"),
-        (Image, "image imageurl imagelink img photo photourl photolink"),
+        (Image, "image imageurl imagelink image1 img photo photourl photolink photo1"),
         (Image, "picture pictureurl foto bild"),
         (Images, "images imageurls imagelinks photos photourls pictures fotos bilder"),
         (Estimate, "estimate estimates est estimaterange estimation schatzpreis schatzung"),
@@ -104,8 +104,9 @@ pub(super) const BIDDERS: Form = Form {
         (Currency, CURRENCY),
     ],
     fallbacks: &[
-        (Paddle, PADDLE_FALLBACK),
+        (Paddle, "bidderid"),
         (Paddle, "no nr number"),
+        (Paddle, PADDLE_FALLBACK),
         (Name, "bidder buyer client customer"),
     ],
 };

@@ -35,7 +35,7 @@ pub(super) struct Rank {
     /// It has the required columns.
     pub(super) is_complete: bool,
     pub(super) known: usize,
-    /// The filled cells of a row without a known heading.
+    /// The filled cells of a row that has neither a known heading nor a number.
     pub(super) unknown: usize,
 }
 
@@ -97,10 +97,11 @@ impl Header {
         let columns = meanings(cells, vocabulary);
         let known = columns.iter().flatten().count();
         let filled = cells.iter().filter(|cell| !cell.is_empty()).count();
+        let has_number = cells.iter().any(|cell| cell.starts_with(char::is_numeric));
         let rank = Rank {
             is_complete: lacking(&columns, vocabulary.form).is_empty(),
             known,
-            unknown: if known == 0 { filled } else { 0 },
+            unknown: if known == 0 && !has_number { filled } else { 0 },
         };
         Self { row, separator, columns, rank }
     }

@@ -354,6 +354,9 @@ fn drop_misleading_columns(
             Column::LotSuffix if cells.iter().all(|cell| text::lot_suffix(cell).is_err()) => {
                 "it has no letters such as A"
             }
+            Column::Images if !cells.iter().any(|cell| cell.contains('/')) => {
+                "it has no addresses such as https://…"
+            }
             _ => continue,
         };
         let (heading, name) = (quoted(heading), column.name());

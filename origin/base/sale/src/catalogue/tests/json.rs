@@ -70,3 +70,59 @@ fn changes_have_the_checks_of_a_catalogue() {
         assert!(Changes::read(&object).is_err(), "{object}");
     }
 }
+
+#[test]
+fn image_stays_the_first_of_images() {
+    let cases = [
+        (json!({"title": "A"}), vec!["/a", "/b", "/c"]),
+        (json!({"image": "/x"}), vec!["/x", "/b", "/c"]),
+        (json!({"image": "/c"}), vec!["/c", "/a", "/b"]),
+        (json!({"image": null}), vec![]),
+        (json!({"images": null}), vec![]),
+        (json!({"images": ["/x"]}), vec!["/x"]),
+        (json!({"images": "/x | /y"}), vec!["/x", "/y"]),
+        (json!({"image": "/x", "images": []}), vec!["/x"]),
+        (json!({"image": null, "images": ["/x", "/y"]}), vec!["/x", "/y"]),
+    ];
+    for (object, expected) in cases {
+        let mut listing = Listing::default();
+        listing.set_photos(["/a", "/b", "/c"].map(String::from).into());
+        Changes::read(&object).unwrap().apply_to(&mut listing);
+        assert_eq!(listing.photos(), expected, "{object}");
+        assert_eq!(listing.image.as_deref(), expected.first().copied(), "{object}");
+        assert_eq!(listing.images.is_empty(), expected.len() < 2, "{object}");
+    }
+}
+
+#[test]
+fn photos_quantities_and_units_have_their_checks() {
+    let cases = [
+        (r#""image": "/a", "images": ["/b"]"#, "is not the first of `images`"),
+        (r#""image": "/a.jpg|/b.jpg""#, "give them as `images`"),
+        (r#""images": [5]"#, "is no list of photos"),
+        (r#""quantity": 0"#, "is no quantity"),
+        (r#""quantity": 2.5"#, "is no quantity"),
+        (r#""unit": "head""#, "row 1, unit: needs a `quantity`"),
+        (r#""quantity": 2, "unit": "12.50""#, "is no unit"),
+    ];
+    for (members, expected) in cases {
+        let file = format!(r#"[{{"lot": 1, "title": "A", {members}}}]"#);
+        assert_mistake(read_json(file.as_bytes()), expected);
+    }
+    // The lot may have its quantity already.
+    assert!(Changes::read(&json!({"unit": "head"})).is_ok());
+}
+
+#[test]
+fn the_lots_of_an_answer_can_be_sent_again() {
+    let file = "lot,title,images,condition,qty,unit,extend group\n\
+        1,A,/a.jpg,,,,\n2,B,/a.jpg|/b.jpg,Worn,12,head,Pen 1";
+    let lots = listings(read(file));
+    assert_eq!(listings(read_json(&serde_json::to_vec(&lots).unwrap())), lots);
+}
+
+#[test]
+fn a_description_gives_a_missing_title() {
+    let lots = listings(read_json(br#"[{"lot": 1, "description": "A vase\nChipped"}]"#));
+    assert_eq!(lots[0].title, "A vase");
+}

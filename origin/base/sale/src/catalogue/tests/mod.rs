@@ -1,10 +1,13 @@
 //! Catalogues as people save them, through the module's interface.
 
+mod bidders;
+mod columns;
 mod files;
 mod json;
 mod properties;
 mod results;
 mod values;
+mod workbooks;
 
 use super::json::read_json;
 use super::*;
@@ -21,12 +24,23 @@ fn read(file: impl AsRef<[u8]>) -> Result<Catalogue, Vec<Mistake>> {
     read_in("EUR", file)
 }
 
-fn listings(catalogue: Result<Catalogue, Vec<Mistake>>) -> Vec<Listing> {
-    catalogue.unwrap().rows.into_iter().map(|(_, listing)| listing).collect()
+fn in_pounds<'a>() -> Reading<'a> {
+    Reading { currency: "GBP", time_zone: Some("Europe/London"), ..Reading::default() }
+}
+
+fn listings<T>(contents: Result<Contents<T>, Vec<Mistake>>) -> Vec<T> {
+    contents.unwrap().rows.into_iter().map(|(_, row)| row).collect()
 }
 
 #[track_caller]
-fn assert_mistake(catalogue: Result<Catalogue, Vec<Mistake>>, expected: &str) {
-    let mistakes = catalogue.expect_err(expected);
+fn assert_warning<T>(contents: &Result<Contents<T>, Vec<Mistake>>, expected: &str) {
+    let warnings = &contents.as_ref().unwrap().warnings;
+    let is_there = warnings.iter().any(|warning| warning.contains(expected));
+    assert!(is_there, "no {expected:?} in {warnings:?}");
+}
+
+#[track_caller]
+fn assert_mistake<T: fmt::Debug>(contents: Result<Contents<T>, Vec<Mistake>>, expected: &str) {
+    let mistakes = contents.expect_err(expected);
     assert!(mistakes[0].to_string().contains(expected), "no {expected:?} in {mistakes:?}");
 }

@@ -64,6 +64,8 @@ proptest! {
         let _ = cell.parse::<UtcOffset>();
         let _ = read(format!("lot;title;{cell}\n{cell}"));
         let _ = read(format!("lot|title|estimate|start|closes\n1|A|{cell}|{cell}|{cell}"));
+        let _ = read(format!("lot\tdescription\n{cell}\t{cell}\n{cell}"));
+        let _ = read(format!("lot\ttitle\timages\tqty\tunit\n1\tA\t/{cell}\t{cell}\t{cell}"));
     }
 
     #[test]
@@ -92,9 +94,15 @@ proptest! {
         description in prop::option::of("[a \r\n]{0,9}"),
         reserve in prop::option::of(0..1_u64 << 53),
         closes_at in prop::option::of(MARCH_FIRST..2 * MARCH_FIRST),
+        images in prop::option::of(prop::collection::vec("/[ab][ ,|]{0,2}/?[ab]?", 0..4)),
+        quantity in prop::option::of(1..1_000_u32),
+        unit in prop::option::of("(per |the |Whole  ){0,3}(head|lot|per| )"),
+        group in prop::option::of("[a1 ]{0,3}"),
     ) {
         let object = json!({
             "title": title, "description": description, "reserve": reserve, "closes_at": closes_at,
+            "images": images, "condition": description, "quantity": quantity, "unit": unit,
+            "extend_group": group,
         });
         let changes = Changes::read(&object).unwrap();
         prop_assert_eq!(Changes::read(&Value::Object(changes.describe())), Ok(changes));

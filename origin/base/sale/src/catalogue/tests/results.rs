@@ -47,3 +47,32 @@ fn formulas_stay_text() {
         assert_eq!(file.matches(&format!("'{text}")).count(), 2, "{file}");
     }
 }
+
+#[test]
+fn a_workbook_has_names_as_texts_and_amounts_as_numbers() {
+    use calamine::{Data, Reader as _, Xlsx};
+
+    let row = ResultRow {
+        lot: "15.10".into(),
+        title: "=1+1".into(),
+        subject: "007".into(),
+        hammer: Some(120_050),
+        closed_at: Some(MARCH_FIRST),
+        quantity: Some(12),
+        ..ResultRow::default()
+    };
+    for (currency, hammer) in [("GBP", 1200.5), ("JPY", 120_050.0), ("KWD", 120.05)] {
+        let file = write_results_xlsx(std::slice::from_ref(&row), currency).unwrap();
+        let mut workbook = Xlsx::new(std::io::Cursor::new(file)).unwrap();
+        assert!(workbook.worksheet_formula("Results").unwrap().is_empty());
+        let sheet = workbook.worksheet_range("Results").unwrap();
+        let csv = String::from_utf8(write_results(&[], currency, Dialect::Comma).unwrap()).unwrap();
+        assert_eq!(format!("\u{FEFF}{}\r\n", sheet.headers().unwrap().join(",")), csv);
+        let cells = &sheet[1];
+        assert_eq!([&cells[0], &cells[1], &cells[3]], ["15.10", "=1+1", "007"]);
+        assert_eq!(cells[6..8], [Data::Float(hammer), Data::Empty]);
+        let Data::DateTime(closed_at) = cells[9] else { panic!("no time: {:?}", cells[9]) };
+        assert_eq!(closed_at.to_ymd_hms_milli(), (2027, 3, 1, 13, 0, 0, 0));
+        assert_eq!(cells[13], Data::Float(12.0));
+    }
+}

@@ -115,3 +115,67 @@ fn names_hide_nothing() {
     }
     assert!(!is_printable("") && !is_printable(" \u{A0}"));
 }
+
+#[test]
+fn a_shortened_low_estimate_is_written_out_with_a_warning() {
+    let estimate = |cell: &str| read_in("GBP", format!("lot;title;estimate\n1;A;{cell}"));
+    let cases = [
+        ("£2-300", 200, 300, Some("row 2 \"£2-300\" as 200-300")),
+        ("8-1,200", 800, 1_200, Some("as 800-1200")),
+        ("12-1500", 1_200, 1_500, Some("as 1200-1500")),
+        ("8-120", 80, 120, Some("as 80-120")),
+        ("20-300", 20, 300, Some("is very wide")),
+        ("1-500", 1, 500, Some("is very wide")),
+        ("80-120", 80, 120, None),
+        ("10-100", 10, 100, None),
+    ];
+    for (cell, low, high, warning) in cases {
+        let catalogue = estimate(cell);
+        match warning {
+            Some(warning) => assert_warning(&catalogue, warning),
+            None => assert!(catalogue.as_ref().unwrap().warnings.is_empty(), "{cell}"),
+        }
+        let lot = &listings(catalogue)[0];
+        assert_eq!((lot.estimate_low, lot.estimate_high), (Some(low * 100), Some(high * 100)));
+    }
+}
+
+#[test]
+fn local_times_follow_the_sales_zone_into_summer_time() {
+    const HOUR: u64 = 3_600_000;
+    let closing = |cell: &str, reading: &Reading| {
+        read_lots(format!("lot,title,closes\n1,A,{cell}").as_bytes(), reading).contents
+    };
+    let time = |cell, reading| listings(closing(cell, reading))[0].closes_at.unwrap();
+    let london = in_pounds();
+    assert_eq!(time("2027-03-01 13:00", &london), MARCH_FIRST);
+    assert_eq!(time("2027-03-28 13:00", &london) - time("2027-03-27 13:00", &london), 23 * HOUR);
+    assert_eq!(time("2027-10-31 01:30Z", &london) - time("2027-10-31 01:30+01", &london), HOUR);
+    assert_mistake(closing("2027-03-28 01:30", &london), "does not exist in Europe/London");
+    assert_mistake(closing("2027-10-31 01:30", &london), "comes twice in Europe/London");
+    let with_offset = Reading { utc_offset: "+01:00".parse().ok(), ..london };
+    assert_eq!(time("2027-03-01 14:00", &with_offset), MARCH_FIRST);
+    assert_eq!(["Europe/London", "London", ""].map(is_time_zone), [true, false, false]);
+}
+
+#[test]
+fn photos_are_told_apart_and_keep_their_own_commas() {
+    let photos = |cell: &str| read(format!("lot\ttitle\timages\n1\tA\t\"{cell}\""));
+    let addresses = [
+        "https://cdn.example/upload/w_300,h_200/a.jpg",
+        "https://iiif.example/b/full/300,/0/default.jpg",
+        "/photos/lot 1.png",
+        "https://cdn.example/fetch/w_1,q_2/https://origin.example/c?crop=1,2",
+    ];
+    for separator in ["|", " | ", ",", ", ", ";", " ", "\n"] {
+        let lot = &listings(photos(&addresses.join(separator)))[0];
+        assert_eq!(lot.images, addresses, "{separator:?}");
+        assert_eq!(lot.image.as_deref(), Some(addresses[0]));
+    }
+    let one = &listings(photos("/a.jpg, /a.jpg,"))[0];
+    assert_eq!((one.image.as_deref(), one.images.len()), (Some("/a.jpg"), 0));
+    assert_mistake(photos("https://a.example/1.jpg|2.jpg"), "is no photo's address");
+    let many = |count| (0..count).map(|number| format!("/{number}.jpg|")).collect::<String>();
+    assert_eq!(listings(photos(&many(20)))[0].images.len(), 20);
+    assert_mistake(photos(&many(21)), "more than 20 photos");
+}

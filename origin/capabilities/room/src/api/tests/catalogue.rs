@@ -91,3 +91,26 @@ async fn a_lots_name_cannot_reverse_the_text_that_follows_it() {
     // U+202E, the right-to-left override.
     assert_eq!(operator.api("PUT lots/7%E2%80%AE", json!({})).await.status, 400);
 }
+
+#[tokio::test]
+async fn a_refusal_has_the_headings_that_a_clerk_then_maps() {
+    let house = AuctionHouse::with_terms().await;
+    let clerk = house.clerk();
+    let file = "Lot,Lead,\"Total, net\"\n1,Vase,50\n";
+    let refusal = clerk.api("POST lots", file).await;
+    assert_eq!(refusal.status, 400);
+    let headings = columns(&refusal.json["headings"], &["heading", "column"]);
+    assert_eq!(headings, json!([["Lot", "lot"], ["Lead", null], ["Total, net", null]]));
+    assert!(refusal.json["columns"].as_array().unwrap().contains(&json!("reserve")));
+
+    let answer = clerk.must("POST lots?columns=title%3DLead,reserve=Total%2C+net", file).await.json;
+    assert_eq!(columns(&answer["lots"], &["title", "reserve"]), json!([["Vase", 5_000]]));
+    assert_eq!(answer["headings"][2]["column"], "reserve");
+}
+
+#[tokio::test]
+async fn a_workbook_is_known_by_its_bytes() {
+    let house = AuctionHouse::with_terms().await;
+    let refusal = house.clerk().api("POST lots", "PK\u{3}\u{4}").await.json;
+    assert!(refusal["detail"].as_str().unwrap().contains("workbook is damaged"), "{refusal}");
+}

@@ -67,3 +67,15 @@ async fn the_webhook_is_told_which_sale_a_lot_is_of() {
     assert_eq!(passed["sale"], 2);
     assert_eq!(passed["lot"], "1");
 }
+
+#[tokio::test]
+async fn the_results_come_as_a_workbook_for_clerks_alone() {
+    let house = AuctionHouse::with_catalogue().await;
+    house.sell_two_lots().await;
+    house.pass_a_lot_in_the_next_sale().await;
+    let workbook = house.clerk().must("GET results.xlsx?sale=1", ()).await;
+    assert_eq!(workbook.headers["content-disposition"], "attachment; filename=\"results.xlsx\"");
+    assert!(workbook.text.starts_with("PK") && workbook.text.contains("xl/workbook.xml"));
+    assert_eq!(house.clerk().api("GET results.xlsx?sale=3", ()).await.status, 404);
+    assert_eq!(house.ann().api("GET results.xlsx", ()).await.status, 403);
+}
