@@ -54,8 +54,9 @@ class Console {
   act({ pressedAt }, change) {
     const before = this.lot;
     const seq = this.seq + 1;
+    const wasKnown = this.guard.knows(before, pressedAt);
     change();
-    this.guard.acted({ pressedAt, seq, before, after: this.lot });
+    this.guard.acted({ pressedAt, seq, before, wasKnown, after: this.lot });
   }
 
   /** A floor bid, which the house answers for `paddle` if one is given. */
@@ -196,14 +197,19 @@ test('the clerk’s own undo needs no reading time', () => {
   assert.ok(desk.takesBid() && desk.takesHammer());
 });
 
-test('a bid that slips in before the clerk’s ask is not the clerk’s doing', () => {
-  const desk = new Console();
-  const before = desk.lot;
-  desk.bid('online', '12');
-  desk.lot = { ...desk.lot, minimum: 105, revision: desk.seq + 1 };
-  desk.guard.acted({ pressedAt: desk.now, seq: desk.seq + 1, before, after: desk.lot });
-  desk.paint();
-  assert.ok(!desk.takesBid() && !desk.takesHammer());
+test('a bid just before the clerk’s ask is not the clerk’s doing', () => {
+  for (const hasReachedPage of [false, true]) {
+    const desk = new Console();
+    const read = desk.lot;
+    desk.bid('online', '12');
+    const before = hasReachedPage ? desk.lot : read;
+    const wasKnown = desk.guard.knows(before, desk.now);
+    const seq = desk.seq + 1;
+    desk.lot = { ...desk.lot, minimum: 105, revision: seq };
+    desk.guard.acted({ pressedAt: desk.now, seq, before, wasKnown, after: desk.lot });
+    desk.paint();
+    assert.ok(!desk.takesBid() && !desk.takesHammer());
+  }
 });
 
 test('another clerk’s undo is a surprise, although it brings back the clerk’s own bid', () => {

@@ -333,10 +333,11 @@ export class Actions {
    * @param {LotRequest} request
    */
   async #change(before, pressedAt, [method, below, content]) {
+    const wasKnown = this.#desk.guard.knows(before, pressedAt);
     const { seq } = await this.#api.change(method, lotPath(before.lot, ...below), content);
     await this.#sale.refresh(before.lot);
     const after = this.#book.secretsOf(before);
-    if (after) this.#desk.guard.acted({ pressedAt, seq, before, after });
+    if (after) this.#desk.guard.acted({ pressedAt, seq, before, wasKnown, after });
     this.#sale.repaint();
   }
 }

@@ -14,6 +14,7 @@ export const READING_MS = 600;
  * @property {number} pressedAt when its key went down
  * @property {number} seq its entry in the log
  * @property {Lot} before the lot when it was sent
+ * @property {boolean} wasKnown whether the clerk knew that lot, which one in a dialog need not
  * @property {ClerkLot} after the lot as it was fetched afterwards
  */
 
@@ -79,14 +80,15 @@ export class KeyGuard {
   }
 
   /** @param {OwnAction} action */
-  acted({ pressedAt, seq, before, after }) {
+  acted({ pressedAt, seq, before, wasKnown, after }) {
     this.#own = null;
     const answers = after.history.filter((bid) => bid.seq > seq);
     const earlier = after.history.find((bid) => bid.seq < seq);
     const wasOvertaken = (earlier?.seq ?? 0) > (before.bid ?? 0);
     // The house's answers are the entries right behind their cause. Any other entry is somebody else's.
     const hasOnlyAnswers = after.revision === seq + answers.length && answers.every(({ source }) => source === 'max');
-    if (wasOvertaken || !hasOnlyAnswers) return;
+    const hidesUnreadBid = !wasKnown && earlier !== undefined && !after.history.some((bid) => bid.seq === seq);
+    if (wasOvertaken || hidesUnreadBid || !hasOnlyAnswers) return;
     const ownMaximum = after.maximums.find((maximum) => maximum.seq === seq);
     const forOthers = answers.filter(({ subject }) => subject !== ownMaximum?.subject);
     const expectedAt = Math.max(pressedAt, ...forOthers.map((bid) => this.#foreseenAt(bid)));

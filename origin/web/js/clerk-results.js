@@ -19,6 +19,17 @@ const PAGE_SIZE = 50;
 const CHANNELS = { internet: 'Internet', floor: 'Floor', phone: 'Telephone', commission: 'Commission' };
 
 /**
+ * How the winning bid reached the house. An older node does not say who left a maximum.
+ * @param {Lot} lot
+ * @param {Book} book
+ */
+function channelText(lot, book) {
+  const channel = book.secretsOf(lot)?.channel;
+  if (channel) return CHANNELS[channel];
+  return lot.source ? SOURCES[lot.source] : '';
+}
+
+/**
  * @param {Book} book
  * @param {Sale} terms
  */
@@ -27,11 +38,11 @@ function showFigures(book, terms) {
   const sold = offered.filter(({ outcome }) => outcome === 'sold');
   const sum = sumOf(sold.map(costOfSold));
   /** @param {string} channel */
-  const count = (channel) => String(sold.filter((lot) => book.secretsOf(lot)?.channel === channel).length);
+  const count = (channel) => String(sold.filter((lot) => channelText(lot, book) === channel).length);
   showStats(find('#figures'), [
     ['Lots sold', `${sold.length} of ${offered.length}`],
-    ['To the internet', count('internet')],
-    ['To commission bids', count('commission')],
+    ['To the internet', count(CHANNELS.internet)],
+    ['To commission bids', count(CHANNELS.commission)],
     ['Hammer total', formatAmount(sum.hammer, terms)],
     ['Buyer’s premium', formatAmount(sum.premium, terms)],
     ['Online fees', formatAmount(sum.fee, terms)],
@@ -79,13 +90,6 @@ export function showResults(room, api, book, { stream, token }) {
       : '';
   };
 
-  /** @param {Lot} lot */
-  const channelText = (lot) => {
-    const channel = book.secretsOf(lot)?.channel;
-    if (channel) return CHANNELS[channel];
-    return lot.source ? SOURCES[lot.source] : '';
-  };
-
   /**
    * @param {Lot} lot
    * @param {Sale} terms
@@ -110,7 +114,7 @@ export function showResults(room, api, book, { stream, token }) {
       lot,
       cell(mark(OUTCOMES[lot.outcome ?? 'unsold'], isSold ? 'good' : '')),
       cell(lot.leader === UNNAMED ? element('button', naming, 'Name the buyer') : buyerText(lot)),
-      cell(isSold ? channelText(lot) : ''),
+      cell(isSold ? channelText(lot, book) : ''),
       hammerCell,
       amountCell(cost?.premium, terms),
       amountCell(cost && cost.fee + cost.tax, terms),
