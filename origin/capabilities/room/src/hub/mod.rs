@@ -266,7 +266,7 @@ impl Hub {
     pub fn was_deleted(&self, room: &str, exported: &Export) -> bool {
         let Some(origin) = &self.origin else { return false };
         let rooms = origin.committer.replica.rooms();
-        rooms.room(room).is_none() || rooms.deleted_at(room) > Some(exported.time())
+        rooms.room(room).is_none() || rooms.deleted_at(room) > Some(exported.steady_time())
     }
 
     /// The rooms with entries that no other origin that is up has in an intact file. With `force`, one

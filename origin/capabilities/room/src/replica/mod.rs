@@ -168,7 +168,7 @@ impl Replica {
             let missing =
                 state.rooms.iter().map(|(name, _)| name).filter(|name| !names.contains(*name));
             let known = |name: &&String| state.rooms.room(name).is_some();
-            let replaced = rooms.deleted_after(state.rooms.time()).filter(known);
+            let replaced = rooms.deleted_after(state.rooms.steady_time()).filter(known);
             for room in missing.chain(replaced) {
                 *removals.entry(room.clone()).or_default() += 1;
             }

@@ -10,7 +10,7 @@ use super::extension::Extension;
 use super::schedule::Schedule;
 use super::{
     Action, Batch, Effects, INTEGER_MAX, Note, Operation, Receipt, Refusal, Rooms, SaleAction,
-    SaleRefusal, SaleRequest, SaleRoom, timing,
+    SaleRefusal, SaleRequest, SaleRoom, set_back, timing,
 };
 use crate::entry::Hash;
 
@@ -27,6 +27,9 @@ pub(super) struct Applying<'a> {
 impl Applying<'_> {
     /// `time` is the leader's stamp.
     pub(super) fn batch(state: &mut Rooms, time: u64, batch: &Batch) -> Effects {
+        if batch.has_newest_rules {
+            set_back::follow(state, time);
+        }
         state.time = state.time.max(time.min(INTEGER_MAX));
         if batch.notes.is_some() && state.extension.is_none() {
             state.extension = Some(Extension::default());
@@ -85,7 +88,8 @@ impl Applying<'_> {
         let key = Hash::key(&[room, subject, id]);
         let asked = action.fingerprint();
         let deleted_at = self.state.deleted_at(room).unwrap_or(0);
-        match self.state.receipts.get(key).filter(|(_, receipt)| receipt.time >= deleted_at) {
+        let given_at = |receipt: &Receipt| self.state.set_back.steady_at_receipt(key, receipt.time);
+        match self.state.receipts.get(key).filter(|(_, receipt)| given_at(receipt) >= deleted_at) {
             Some((first, receipt)) if *first == asked => return receipt.clone(),
             Some(_) => return Receipt { time, outcome: Err(Refusal::IdReused), bid: None },
             None => {}
@@ -93,7 +97,12 @@ impl Applying<'_> {
         let decision = self.decide(operation);
         let outcome = decision.map(|written| (written.seq, written.hash));
         let bid = bid_in(action, decision.ok().and_then(|written| written.amount));
-        self.state.receipts.insert(key, asked, Receipt { time, outcome, bid })
+        let receipt = Receipt { time, outcome, bid };
+        let displaced = self.state.receipts.insert(key, asked, receipt.clone());
+        if let Some(displaced) = displaced {
+            self.state.set_back.forget_receipt(displaced);
+        }
+        receipt
     }
 
     fn decide(&mut self, operation: &Operation) -> Decision {

@@ -39,11 +39,19 @@ impl Clock {
         self.trusted_until = self.trusted_until.max(time);
     }
 
-    /// Takes the notes of a batch with this `time`.
-    pub(super) fn take(&mut self, notes: &[Note], time: u64) -> Outages {
+    /// Forgets what was said of later times. The next batch counts as the end of an outage.
+    pub(super) fn set_back(&mut self, time: u64) {
+        self.confirmed = self.confirmed.min(time);
+        self.trusted_until = 0;
+    }
+
+    /// Takes the notes of a batch with this `time`. `was_set_back` says that earlier batches may have
+    /// had later times.
+    pub(super) fn take(&mut self, notes: &[Note], time: u64, was_set_back: bool) -> Outages {
         let mut outages = Outages::default();
         for note in notes {
             match note {
+                Note::Confirmed { at, .. } if was_set_back && *at > time => {}
                 Note::Confirmed { at, until } => {
                     self.confirmed = self.confirmed.max(time.min(*at));
                     self.trust_until(*until);

@@ -22,6 +22,7 @@ mod rooms;
 mod sale_action;
 mod sale_room;
 mod schedule;
+mod set_back;
 #[cfg(test)]
 mod tests;
 pub(crate) mod timing;
@@ -47,3 +48,4 @@ pub(crate) use self::rooms::Sales;
 pub use self::sale_action::SaleAction;
 pub(crate) use self::sale_action::SaleRequest;
 pub(crate) use self::sale_room::{EndedSale, SaleRoom};
+pub(crate) use self::set_back::SetBack;

@@ -37,22 +37,33 @@ impl Receipts {
         self.by_key.get(&key)
     }
 
-    pub(super) fn oldest_time(&self) -> Option<u64> {
-        self.by_key.get(self.keys.front()?).map(|(_, receipt)| receipt.time)
+    /// Oldest first.
+    pub(super) fn keys(&self) -> impl Iterator<Item = u128> {
+        self.keys.iter().copied()
     }
 
-    pub(super) fn insert(&mut self, key: u128, asked: u64, receipt: Receipt) -> Receipt {
+    /// The key and the time of the oldest receipt.
+    pub(super) fn oldest(&self) -> Option<(u128, u64)> {
+        let key = *self.keys.front()?;
+        self.by_key.get(&key).map(|(_, receipt)| (key, receipt.time))
+    }
+
+    /// Returns the key of the receipt that gave way, if one did.
+    pub(super) fn insert(&mut self, key: u128, asked: u64, receipt: Receipt) -> Option<u128> {
+        let mut displaced = None;
         if self.by_key.contains_key(&key) {
             // A deleted room's receipt gives way.
             self.keys.retain(|known| *known != key);
+            displaced = Some(key);
         }
         if self.keys.len() >= RECEIPTS_MAX
             && let Some(oldest) = self.keys.pop_front()
         {
             self.by_key.remove(&oldest);
+            displaced = Some(oldest);
         }
         self.keys.push_back(key);
-        self.by_key.insert(key, (asked, receipt.clone()));
-        receipt
+        self.by_key.insert(key, (asked, receipt));
+        displaced
     }
 }

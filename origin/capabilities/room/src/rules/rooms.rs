@@ -9,6 +9,7 @@ use super::applying::Applying;
 use super::extension::Extension;
 use super::receipts::Receipts;
 use super::schedule::Schedule;
+use super::set_back::SetBack;
 use super::{
     Applied, Batch, Effects, INTEGER_MAX, Line, Operation, Receipt, Receivers, Room, SaleRoom,
     timing,
@@ -18,7 +19,7 @@ use crate::entry::{Head, Members};
 /// All rooms.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rooms {
-    /// The latest batch's time, in milliseconds since 1970. It never goes back.
+    /// The latest batch's time, in milliseconds since 1970. Only the newest rules set it back.
     pub(super) time: u64,
     pub(super) rooms: BTreeMap<String, Room>,
     /// The rooms with a lot that opens or closes by time.
@@ -35,6 +36,9 @@ pub struct Rooms {
     /// By room. Snapshots have them after the extension.
     #[serde(skip)]
     pub(super) sales: Sales,
+    /// Snapshots with the newest rules have it.
+    #[serde(skip)]
+    pub(crate) set_back: SetBack,
     #[serde(skip)]
     pub(super) schedule: Schedule,
 }
@@ -66,6 +70,11 @@ impl Rooms {
     /// The latest batch's time.
     pub(crate) fn time(&self) -> u64 {
         self.time
+    }
+
+    /// The latest batch's time on a clock that is never set back. Deletions are dated by it.
+    pub(crate) fn steady_time(&self) -> u64 {
+        self.set_back.steady(self.time)
     }
 
     pub(crate) fn extension(&self) -> Option<&Extension> {
@@ -118,12 +127,12 @@ impl Rooms {
         self.extension.as_ref().map(|extension| &extension.receivers)
     }
 
-    /// When a room of this name was last deleted, unless that was long ago.
+    /// The steady time at which a room of this name was last deleted, unless that was long ago.
     pub(crate) fn deleted_at(&self, name: &str) -> Option<u64> {
         self.extension.as_ref()?.deleted.get(name).copied()
     }
 
-    /// The rooms that were deleted after `time`, unless that was long ago.
+    /// The rooms that were deleted after the steady `time`, unless that was long ago.
     pub(crate) fn deleted_after(&self, time: u64) -> impl Iterator<Item = &String> {
         let deleted = self.extension.iter().flat_map(|extension| &extension.deleted);
         deleted.filter(move |(_, at)| **at > time).map(|(name, _)| name)
@@ -166,7 +175,9 @@ impl Rooms {
         if let Some(extension) = &mut self.extension {
             // Receipts before this time are the deleted room's, and those from it on its successor's.
             self.time = (self.time + 1).min(INTEGER_MAX);
-            extension.delete(name, self.time, self.receipts.oldest_time());
+            let oldest = self.receipts.oldest();
+            let oldest = oldest.map(|(key, time)| self.set_back.steady_at_receipt(key, time));
+            extension.delete(name, self.set_back.steady(self.time), oldest);
         }
     }
 }

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use headwater_sale::{Command, LotCommand, Moment, Timer};
 
 use super::effects::Log;
-use super::{Effects, Note, Room, Rooms, SaleRoom};
+use super::{Effects, Note, Room, Rooms, SaleRoom, set_back};
 
 /// The leader's batches begin this long before an outage would extend a lot. A lot that is created
 /// later than that gets as long for their start.
@@ -125,6 +125,9 @@ pub(crate) fn suspend_overdue(
     effects: &mut Effects,
 ) -> Vec<(String, String)> {
     let mut suspended = Vec::new();
+    if state.has_newest_rules {
+        set_back::follow(state, now);
+    }
     let time = state.time.max(now);
     for name in state.timed.clone() {
         let Some(room) = state.rooms.get_mut(&name) else { continue };
@@ -153,8 +156,9 @@ pub(crate) fn suspend_overdue(
 pub(super) fn pass_time(state: &mut Rooms, notes: &[Note], effects: &mut Effects) {
     let time = state.time;
     let follows_election = std::mem::take(&mut state.leader_changed);
+    let was_set_back = state.steady_time() > time;
     let outages = match &mut state.extension {
-        Some(extension) => extension.clock.take(notes, time),
+        Some(extension) => extension.clock.take(notes, time, was_set_back),
         None => Default::default(),
     };
     let clock = state.extension.as_ref().map(|extension| &extension.clock);

@@ -25,7 +25,7 @@ pub(super) struct Uploads(VecDeque<Upload>);
 
 impl Uploads {
     pub(super) fn drop_expired(&mut self, time: u64) {
-        self.0.retain(|upload| time - upload.began_at < LIFETIME_MS);
+        self.0.retain(|upload| time.abs_diff(upload.began_at) < LIFETIME_MS);
     }
 
     /// Adds the lots that follow the first `offset`.

@@ -292,9 +292,9 @@ async fn without_an_origin_or_a_quorum_no_room_is_listed_backed_up_or_deleted() 
 #[test]
 fn what_a_newer_version_wrote_is_refused() {
     let replica = Replica::on(Box::new(MemoryDisk::default()));
-    assert!(replica.try_apply(1, &[0, 3, 0, 0]).unwrap_err().to_string().contains("upgrade"));
+    assert!(replica.try_apply(1, &[0, 4, 0, 0]).unwrap_err().to_string().contains("upgrade"));
     replica.try_apply(1, &[0]).unwrap();
-    let newer = [replica.snapshot(), vec![4]].concat();
+    let newer = [replica.snapshot(), vec![5]].concat();
     assert_eq!(replica.restore(&newer).unwrap_err().kind(), std::io::ErrorKind::Unsupported);
 }
 

@@ -6,6 +6,7 @@ mod proof;
 mod properties;
 mod sales;
 mod timed;
+mod wrong_time;
 
 use headwater_sale::catalogue::Listing;
 use headwater_sale::testing::steps::Step;
