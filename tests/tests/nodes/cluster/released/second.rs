@@ -49,7 +49,7 @@ fn data_of_the_second_release_opens_whole() {
         assert!(log_of(&members[2], ROOM).await.starts_with(ROOM_LOG));
         check_sale(&members[3]).await;
         let format = || std::fs::read_to_string(members[2].data().join("cluster/format"));
-        until("the folder is marked", || async { format().is_ok_and(|it| it == "2\n") })
+        until("the folder is marked", || async { format().is_ok_and(|it| it == "3\n") })
             .await
             .expect("no timeout");
     });
