@@ -7,6 +7,7 @@
 
 mod backup;
 mod calls;
+mod clocks;
 mod control_server;
 mod faults;
 mod feed_server;
@@ -34,7 +35,7 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime};
 
 use headwater_media::id::StreamName;
 use openraft::async_runtime::watch::WatchReceiver as _;
@@ -68,6 +69,7 @@ use crate::id::{Incarnation, NodeId, WallTime};
 use crate::identity::{Identity, JoinToken};
 use crate::raft::TypeConfig;
 use crate::store::{DiskSpace, StateMachine, relay_cache};
+use crate::time::Clocks;
 use crate::transport::hello::Registry;
 use crate::transport::link::Links;
 use crate::view::View;
@@ -83,6 +85,7 @@ struct Inner {
     net: Option<(Endpoint, Arc<Registry>)>,
     links: Arc<Links>,
     detector: Mutex<Detector>,
+    clocks: Mutex<Clocks>,
     proposals: Semaphore,
     /// Shared with the admission check.
     voters_seen: Voters,
@@ -98,7 +101,7 @@ struct Inner {
 }
 
 crate::prove_thread_safe!(
-    Inner: identity, options, address, mode, view, net, links, detector, proposals, voters_seen,
+    Inner: identity, options, address, mode, view, net, links, detector, clocks, proposals, voters_seen,
     relay_queue, application, call_handler, fault, disk_space, is_low_on_space, reachability, stop
 );
 
@@ -490,11 +493,6 @@ impl Inner {
 
     fn wall_clock(&self) -> SystemTime {
         SystemTime::now()
-    }
-
-    fn wall_time(&self) -> WallTime {
-        let since = self.wall_clock().duration_since(UNIX_EPOCH).unwrap_or_default();
-        WallTime(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
     }
 
     /// A node's address; empty if unknown.

@@ -219,7 +219,7 @@ pub enum Command {
     },
     /// Changes the [`Application`](crate::application::Application), and nothing in the directory.
     Batch {
-        /// The leader's clock.
+        /// The cluster's time, as the leader knows it.
         now: WallTime,
         /// Opaque to this crate.
         batch: Bytes,

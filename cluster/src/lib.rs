@@ -21,6 +21,8 @@ pub mod store;
 #[cfg(test)]
 mod test_folder;
 mod thread_safe;
+#[doc(hidden)]
+pub mod time;
 mod transport;
 pub mod view;
 

@@ -8,6 +8,10 @@ pub const METRICS: &[(&str, &str)] = &[
         "Time until this node's certificate expires.",
     ),
     (
+        "headwater_cluster_clock_offset_seconds",
+        "How far this node's clock is ahead of the cluster's time; negative if it is behind.",
+    ),
+    (
         "headwater_cluster_connected_nodes",
         "Other origins connected to this one; on a relay, 1 if an origin feeds it.",
     ),

@@ -152,6 +152,7 @@ async fn handle(cluster: &Inner, peer: &Subject, request: Request) -> Response {
             true => Response::Done,
             false => Response::TooBusy,
         },
+        Request::Time => Response::Time(cluster.clocks.lock().reading(cluster.now())),
         Request::Follow { .. } => Response::Failed("a feed has no answer".into()),
     }
 }

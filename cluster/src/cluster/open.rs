@@ -187,6 +187,7 @@ fn new_inner(
     Inner {
         address: address(&options, net.as_ref().map(|(endpoint, _)| endpoint)),
         detector: Mutex::new(Detector::new(detector, Instant::now())),
+        clocks: Mutex::new(crate::time::Clocks::new(identity.node(), Instant::now())),
         proposals: Semaphore::new(options.proposals_max),
         voters_seen,
         relay_queue: Mutex::new(None),
@@ -383,6 +384,7 @@ async fn start(inner: &Arc<Inner>, queues: Option<InboundQueues>) {
     let incarnation = info.incarnation;
     spawn(inner, registration::run(inner.clone(), info));
     spawn(inner, faults::run(inner.clone()));
+    spawn(inner, super::clocks::run(inner.clone()));
     spawn(inner, renewal::run(inner.clone()));
     spawn(inner, reserve::run(inner.clone()));
     if inner.raft().is_some() {

@@ -276,10 +276,14 @@ impl Inner {
     }
 
     async fn write(&self, mut command: Command) -> Response {
+        let Some(raft) = self.raft() else { return Response::NotLeader { leader: None } };
         if let Command::Batch { now, .. } = &mut command {
+            // This node's clock may be wrong. The proposer tries again.
+            if !self.clocks.lock().is_settled() {
+                return self.not_leader(self.leader());
+            }
             *now = self.wall_time();
         }
-        let Some(raft) = self.raft() else { return Response::NotLeader { leader: None } };
         match raft.client_write(command).await {
             Ok(written) => Response::Answer(written.data),
             Err(RaftError::Fatal(fatal)) => Response::Failed(fatal.to_string()),

@@ -68,7 +68,7 @@ impl Inner {
         let origins = view.nodes().filter(|node| node.info.role == Role::Origin);
         let timeout =
             origins.map(|node| self.query_timeout(node.info.id)).max().unwrap_or(QUERY_TIMEOUT);
-        let claiming = Claiming::new(request, &view, Instant::now(), self.wall_time());
+        let claiming = Claiming::new(request, &view, Instant::now(), self.now().system);
         let mut claiming = claiming.with_timeout(timeout.max(QUERY_TIMEOUT));
         drop(view);
         let mut answers = mpsc::channel::<Reply>(16);
@@ -105,7 +105,7 @@ impl Inner {
                     if !matches!(tokio::time::timeout(within, known).await, Ok(Ok(_))) {
                         return Err(ProposeError::NoQuorum.into());
                     }
-                    claiming.on_view(&self.view(), Instant::now(), self.wall_time());
+                    claiming.on_view(&self.view(), Instant::now(), self.now().system);
                 }
                 Step::Done(done) => return done.map_err(ClaimError::Refused),
             }

@@ -10,6 +10,7 @@ use crate::control::holder::Arrival;
 use crate::feed::wire::Position;
 use crate::id::{Incarnation, NodeId};
 use crate::identity::{ClusterId, Peer};
+use crate::time::Reading;
 
 /// Stream priority of control requests: above media, below heartbeats.
 pub(crate) const PRIORITY: i32 = 5;
@@ -44,6 +45,8 @@ pub(crate) enum Request {
     Call { from: NodeId, for_leader: bool, payload: Vec<u8> },
     /// Whether the receiver has all that a voter must have. The answer is `Done` if it has.
     MayVote,
+    /// What the receiver's clock shows.
+    Time,
 }
 
 impl Request {
@@ -55,6 +58,7 @@ impl Request {
             Request::Arrival { .. } => 3,
             Request::Call { .. } => 4,
             Request::MayVote => 5,
+            Request::Time => 6,
             _ => 1,
         }
     }
@@ -93,6 +97,8 @@ pub(crate) enum Response {
     Arrival(Option<Arrival>),
     /// The answer to a call.
     Called(Vec<u8>),
+    /// The receiver's clock.
+    Time(Reading),
 }
 
 /// The only supported version of the join protocol.

@@ -20,7 +20,7 @@ use crate::identity::{IdentityError, Refusal, Subject, peer_of, random};
 
 /// The oldest and newest supported protocol version. For rolling upgrades each release must also
 /// support the previous version.
-pub(crate) const PROTOCOL: (u16, u16) = (1, 5);
+pub(crate) const PROTOCOL: (u16, u16) = (1, 6);
 
 /// Distinguishes foreign data from an old version.
 const MAGIC: [u8; 4] = *b"HWCL";

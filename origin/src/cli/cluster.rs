@@ -349,6 +349,9 @@ fn description(answer: &Json) -> String {
     for fault in list(answer, "room_faults") {
         out += &format!("FAULT of {}: {}\n", name_of(&fault["node"]), text(fault, "fault"));
     }
+    for clock in list(answer, "wrong_clocks") {
+        out += &describe_clock(&name_of(&clock["node"]), clock);
+    }
     for origin in list(answer, "older_origins") {
         out += &format!(
             "WARNING: {} runs an older version, or has not been heard from. Until it is upgraded or \
@@ -374,6 +377,23 @@ fn description(answer: &Json) -> String {
         out += &format!("no connection to {} ({}): {why}\n", text(node, "name"), text(node, "id"));
     }
     out
+}
+
+/// The status's line for an origin whose clock is off.
+fn describe_clock(name: &str, clock: &Json) -> String {
+    let seconds = clock["offset_ms"].as_f64().unwrap_or_default() / 1_000.0;
+    let side = if seconds > 0.0 { "ahead of" } else { "behind" };
+    let distance = format!("{:.1} s {side}", seconds.abs());
+    match clock["outvoted"] == true {
+        true => format!(
+            "FAULT of {name}: its clock is {distance} the cluster's time. Synchronize it by NTP, \
+             then restart the node\n"
+        ),
+        false => format!(
+            "WARNING: the clock of {name} is {distance} the one by which lots close. Too few \
+             origins answer to tell which is right: synchronize all by NTP\n"
+        ),
+    }
 }
 
 #[cfg(test)]
@@ -418,6 +438,17 @@ no connection to a-long-name (2): silent
         assert!(text.contains("FAULT of this node: its disk is full"), "{text}");
         assert!(!text.contains("NO QUORUM"), "the others may have a quorum: {text}");
         assert_eq!(description(&Json::Null).lines().count(), 3);
+    }
+
+    #[test]
+    fn a_wrong_clock_is_a_fault_if_it_is_outvoted_and_else_a_warning() {
+        let answer = serde_json::json!({ "wrong_clocks": [
+            { "node": 2, "offset_ms": 600_000, "outvoted": true },
+            { "node": 3, "offset_ms": -1_500, "outvoted": false },
+        ] });
+        let text = description(&answer);
+        assert!(text.contains("FAULT of node 2: its clock is 600.0 s ahead of"), "{text}");
+        assert!(text.contains("WARNING: the clock of node 3 is 1.5 s behind"), "{text}");
     }
 
     #[test]

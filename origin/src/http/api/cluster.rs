@@ -13,6 +13,7 @@ use headwater_cluster::cluster::TokenError;
 use headwater_cluster::command::{COMMAND_VERSION, NodeState, Role};
 use headwater_cluster::id::NodeId;
 use headwater_cluster::state::JOIN_TOKEN_LIFE_MS_MAX;
+use headwater_cluster::time::WrongClock;
 use headwater_cluster::view::View;
 use headwater_config::{ClusterSection, Input, NodeRole, Value};
 use headwater_context::own_changes::catch_up;
@@ -81,6 +82,8 @@ struct Status {
     older_origins: Vec<u64>,
     /// This node's disk is too full for its reserve.
     low_on_space: bool,
+    /// Origins whose clocks are more than a second from the cluster's time. A relay lists none.
+    wrong_clocks: Vec<WrongClock>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -129,6 +132,7 @@ async fn status(site: Arc<Site>, call: Call) -> Result<Json<Status>, Problem> {
         room_faults: room_faults(&site, call.is_operator()),
         older_origins: older.into_iter().map(|node| node.0).collect(),
         low_on_space: app.cluster.is_low_on_space(),
+        wrong_clocks: app.cluster.wrong_clocks(),
     }))
 }
 

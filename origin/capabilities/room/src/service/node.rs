@@ -95,8 +95,7 @@ impl Node for Surroundings {
     }
 
     fn now(&self) -> u64 {
-        // The system's clock, as for the leader's stamps: the node's own does not follow corrections.
-        milliseconds(self.context.clock.now().plus_micros(self.context.clock.off_by()))
+        self.context.cluster.time().0
     }
 
     fn settings(&self) -> Settings {

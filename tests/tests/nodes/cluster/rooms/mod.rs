@@ -8,6 +8,7 @@ mod history;
 mod keeping;
 mod socket;
 mod storm;
+mod wrong_clock;
 
 use headwater_tests::cluster::Member;
 use serde_json::Value;
