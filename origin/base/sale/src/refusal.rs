@@ -116,17 +116,53 @@ pub enum SaleRefusal {
         "this paddle belongs to another bidder in this sale: ask the auction house for a new link"
     )]
     PaddleTaken,
+    #[error("the sale is paused: wait until the clerk resumes it")]
+    Paused,
+    #[error("only a leading internet bid can be given to a bidder on the floor or the telephone")]
+    NotReplaceable,
+    #[error("the lot has bids besides the house's: retract them before it can wait again")]
+    HasOwnBids,
+    #[error("the lot has opened, so only a clerk can remove a maximum: ask the auction house")]
+    NotWaiting,
+    #[error("this bidder has no maximum on the lot")]
+    NoMaximum,
+    #[error(
+        "the number of units that a bid pays for stays once a lot has a bid or a maximum: retract those first"
+    )]
+    UnitsFixed,
+    #[error("a lot with a `unit` needs a `quantity`")]
+    UnitWithoutQuantity,
+    #[error("the amount is too high for the lot's number of units")]
+    TooHigh,
 }
 
 impl SaleRefusal {
+    /// Whether it is newer than the first release with sales, whose nodes cannot read it.
+    #[must_use]
+    pub fn is_of_newest_rules(self) -> bool {
+        matches!(
+            self,
+            Self::Paused
+                | Self::NotReplaceable
+                | Self::HasOwnBids
+                | Self::NotWaiting
+                | Self::NoMaximum
+                | Self::UnitsFixed
+                | Self::UnitWithoutQuantity
+                | Self::TooHigh
+        )
+    }
+
     fn reason(self) -> &'static str {
         match self {
             Self::OffStep { .. } => "off-step",
             Self::AlreadyLeading => "already-leading",
             Self::OverLimit => "over-limit",
             Self::OtherCurrency | Self::LotEnded { .. } | Self::Estimates => "invalid",
+            Self::UnitWithoutQuantity | Self::TooHigh => "invalid",
             Self::ReservedPaddle | Self::PaddleTaken => "not-allowed",
-            Self::NoSale => "not-found",
+            Self::NoSale | Self::NoMaximum => "not-found",
+            Self::Paused => "paused",
             Self::UnseenBid => "unseen-bid",
             Self::LotClosed => "closed",
             Self::LotExists { .. } => "exists",

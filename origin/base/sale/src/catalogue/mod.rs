@@ -42,7 +42,7 @@ pub use self::import::{
     read_lots, read_maximums,
 };
 pub use self::results::{Dialect, ResultRow, write_results, write_results_xlsx};
-pub use self::text::{is_printable, without_lot_word};
+pub use self::text::{is_address, is_printable, without_lot_word};
 pub use self::times::{UtcOffset, is_time_zone};
 pub use self::workbook::is_workbook;
 use crate::stored::by_name;

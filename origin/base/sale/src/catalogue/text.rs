@@ -240,6 +240,12 @@ pub(super) fn image(text: &str) -> Result<Option<String>, TextError> {
     Ok(Some(address.to_owned()))
 }
 
+/// Whether a page can link to it: an HTTP(S) URL, or a path that begins with `/`.
+#[must_use]
+pub fn is_address(text: &str) -> bool {
+    image(text).is_ok_and(|address| address.as_deref() == Some(text))
+}
+
 fn is_url(address: &str) -> bool {
     let Some((scheme, rest)) = address.split_once("://") else { return false };
     let host = rest.split(['/', '?', '#']).next().unwrap_or_default();

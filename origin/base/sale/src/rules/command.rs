@@ -5,7 +5,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{NextSale, Terms};
+use super::{NextSale, Notice, Terms};
 use crate::catalogue::{Changes, Listing};
 
 /// Stands for a bidder on the floor whose paddle the clerk has not named.
@@ -75,6 +75,24 @@ pub struct Bid {
     pub identity: Option<Identity>,
 }
 
+/// A bidder takes a maximum back.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cancellation {
+    pub id: String,
+    pub lot: String,
+    pub paddle: String,
+    /// What the bidder's token says.
+    pub identity: Option<Identity>,
+}
+
+/// A maximum that a clerk leaves for a bidder.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Commission {
+    pub paddle: String,
+    pub lot: String,
+    pub amount: u64,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
     Terms(Terms),
@@ -98,14 +116,47 @@ pub enum Command {
         particulars: Particulars,
     },
     Next(NextSale),
+    /// `bid` gets the amount of the leading internet bid, entry `seq`, which is retracted.
+    Replace {
+        seq: u64,
+        bid: Bid,
+    },
+    Notice(Notice),
+    CancelMaximum(Cancellation),
+    /// Each row has a paddle.
+    EnterAll(Vec<(String, Particulars)>),
+    LeaveAll(Vec<Commission>),
+    /// The move to the newest rules, as its entry has it.
+    AdoptRules,
 }
 
 impl Command {
+    /// Whether it is newer than the first release with sales, whose nodes cannot read it.
+    #[must_use]
+    pub fn is_of_newest_rules(&self) -> bool {
+        use LotCommand::{Countdown, SellBelowReserve, Step, Wait};
+        match self {
+            Self::Lot(_, command) => {
+                matches!(command, Step { .. } | SellBelowReserve { .. } | Wait | Countdown(_))
+            }
+            Self::Terms(_)
+            | Self::List { .. }
+            | Self::Register { .. }
+            | Self::Bid(_)
+            | Self::ListAt(..)
+            | Self::Enter { .. }
+            | Self::Next(_) => false,
+            _ => true,
+        }
+    }
+
     /// The paddle that it names, if a clerk sends it.
     pub(super) fn typed_paddle(&mut self) -> Option<&mut String> {
         match self {
             Self::Bid(Bid { paddle, .. }) | Self::Enter { paddle, .. } => Some(paddle),
+            Self::Replace { bid, .. } => Some(&mut bid.paddle),
             Self::Lot(_, LotCommand::Close { buyer, .. }) => buyer.as_mut(),
+            Self::Lot(_, LotCommand::SellBelowReserve { buyer, .. }) => buyer.as_mut(),
             Self::Lot(_, LotCommand::Edit(changes)) => changes.buyer.as_mut(),
             _ => None,
         }
@@ -134,8 +185,29 @@ pub enum LotCommand {
     Start,
     /// Its `closes_at` has come.
     End,
-    /// An outage moves its end.
+    /// An outage, a pause or a bid in its group moves its end.
     Extend(u64),
     /// A restored cluster takes its end away.
     Suspend,
+    /// `step` replaces the table for the rest of the lot; `None` ends that.
+    Step {
+        ask: Option<u64>,
+        step: Option<u64>,
+    },
+    /// Like `Close`, whatever the reserve is.
+    SellBelowReserve {
+        seen: Option<u64>,
+        buyer: Option<String>,
+    },
+    /// It was opened by mistake.
+    Wait,
+    /// It closes this many milliseconds from now, or after its last bid.
+    Countdown(u64),
+}
+
+impl LotCommand {
+    /// Whether it ends the bidding, which is unfair while nobody can bid.
+    pub(super) fn needs_a_running_sale(&self) -> bool {
+        matches!(self, Self::Close { .. } | Self::SellBelowReserve { .. } | Self::Countdown(_))
+    }
 }

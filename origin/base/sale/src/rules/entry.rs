@@ -1,13 +1,15 @@
 //! The members of a sale's entries. Old logs are replayed and compared, so these never change.
+//! A member is added only for what no earlier command could say, and is left out otherwise.
 //!
 //! With its private members, an entry says all that is needed to repeat its command.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use super::cost::Cost;
 use super::{
-    Bid, Identity, Increments, LotCommand, LotOutcome, LotState, Particulars, PremiumBand, SaleLot,
-    Source, Terms,
+    Bid, Cancellation, Identity, Increments, LotCommand, LotOutcome, LotState, Notice, Particulars,
+    PremiumBand, Rate, Rules, SaleLot, Source, Terms,
 };
 use crate::catalogue::Listing;
 
@@ -34,6 +36,17 @@ pub(super) enum Entry {
     /// The house's bid for a maximum. It follows the entry that has caused it.
     Answer(AnswerEntry),
     Retract(Retraction),
+    /// The sale moves to these rules, with the command whose entries follow.
+    Rules {
+        rules: u32,
+    },
+    Notice(Notice),
+    /// The bid that takes the retracted one's place follows.
+    Replace(Replacement),
+    /// Private: a [`PrivateCancellation`].
+    CancelMax {
+        maximum: u64,
+    },
     /// Private: a [`Reserve`], if an edit names it.
     #[serde(untagged)]
     Lot(Box<LotEntry>),
@@ -42,13 +55,23 @@ pub(super) enum Entry {
 impl Entry {
     pub(super) fn kind(&self) -> &'static str {
         match self {
-            Self::Terms(_) | Self::Next { .. } => "sale",
+            Self::Terms(_) | Self::Next { .. } | Self::Rules { .. } => "sale",
+            Self::Notice(_) => "notice",
             Self::List(_) => "listing",
             Self::Register | Self::Enter => "bidder",
             Self::MaxBid => "max-bid",
             Self::Bid(_) | Self::Answer(_) => "bid",
-            Self::Retract(_) => "retraction",
+            Self::Retract(_) | Self::Replace(_) | Self::CancelMax { .. } => "retraction",
             Self::Lot(_) => "lot",
+        }
+    }
+
+    /// The rules that it names.
+    pub(super) fn rules(&self) -> Option<u32> {
+        match self {
+            Self::Terms(terms) | Self::Next { terms, .. } => terms.rules,
+            Self::Rules { rules } => Some(*rules),
+            _ => None,
         }
     }
 }
@@ -60,6 +83,20 @@ pub(super) struct TermsEntry {
     increments: Increments,
     extend_by: u64,
     premium: Vec<PremiumEntry>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rules: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    premium_tax: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    online_fee: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    start_percent: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    conditions: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    logo: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    time_zone: Option<String>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -69,7 +106,7 @@ struct PremiumEntry {
 }
 
 impl TermsEntry {
-    pub(super) fn of(terms: &Terms) -> Self {
+    pub(super) fn of(terms: &Terms, rules: Rules) -> Self {
         let band = |band: &PremiumBand| PremiumEntry { from: band.from, percent: band.percent() };
         Self {
             title: terms.title.clone(),
@@ -77,18 +114,35 @@ impl TermsEntry {
             increments: terms.increments.clone(),
             extend_by: terms.extend_by_ms,
             premium: terms.premium.iter().map(band).collect(),
+            rules: rules.in_entry(),
+            premium_tax: terms.premium_tax.map(Rate::percent),
+            online_fee: terms.online_fee.map(Rate::percent),
+            start_percent: terms.start_percent.map(Rate::percent),
+            conditions: terms.conditions.clone(),
+            logo: terms.logo.clone(),
+            time_zone: terms.time_zone.clone(),
         }
     }
 
-    /// `None` if a premium is no percentage.
+    /// `None` if a rate is no percentage.
     pub(super) fn into_terms(self) -> Option<Terms> {
         let band = |band: &PremiumEntry| PremiumBand::new(band.from, band.percent.as_f64()?);
+        let rate = |percent: Option<Value>| match percent {
+            Some(percent) => Rate::from_percent(percent.as_f64()?).map(Some),
+            None => Some(None),
+        };
         Some(Terms {
             premium: self.premium.iter().map(band).collect::<Option<_>>()?,
             title: self.title,
             currency: self.currency,
             increments: self.increments,
             extend_by_ms: self.extend_by,
+            premium_tax: rate(self.premium_tax)?,
+            online_fee: rate(self.online_fee)?,
+            start_percent: rate(self.start_percent)?,
+            conditions: self.conditions,
+            logo: self.logo,
+            time_zone: self.time_zone,
         })
     }
 }
@@ -191,6 +245,16 @@ pub(super) enum Retraction {
     Maximum { maximum: u64 },
 }
 
+/// An internet bid is retracted for the room. The last three members are those of the room's bid.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Replacement {
+    pub(super) lot: String,
+    pub(super) bids: [u64; 1],
+    pub(super) id: String,
+    pub(super) subject: String,
+    pub(super) source: Source,
+}
+
 /// The `action` of a [`LotEntry`].
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -208,6 +272,9 @@ pub(super) enum LotAction {
     End,
     Extend,
     Suspend,
+    Step,
+    Wait,
+    Countdown,
 }
 
 impl LotAction {
@@ -217,7 +284,7 @@ impl LotAction {
             LotCommand::Open => Self::Open,
             LotCommand::Ask(_) => Self::Ask,
             LotCommand::Warn => Self::Warn,
-            LotCommand::Close { .. } => Self::Close,
+            LotCommand::Close { .. } | LotCommand::SellBelowReserve { .. } => Self::Close,
             LotCommand::Pass { .. } => Self::Pass,
             LotCommand::Reopen => Self::Reopen,
             LotCommand::Withdraw => Self::Withdraw,
@@ -226,12 +293,15 @@ impl LotAction {
             LotCommand::End => Self::End,
             LotCommand::Extend(_) => Self::Extend,
             LotCommand::Suspend => Self::Suspend,
+            LotCommand::Step { .. } => Self::Step,
+            LotCommand::Wait => Self::Wait,
+            LotCommand::Countdown(_) => Self::Countdown,
         }
     }
 }
 
 /// A lot as a command has left it, before the house answers. Its members mean what those of a
-/// [`SaleLotView`](super::SaleLotView) do. It never gains one when that does.
+/// [`SaleLotView`](super::SaleLotView) do. It does not gain one when that does.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct LotEntry {
     pub(super) action: LotAction,
@@ -240,7 +310,7 @@ pub(super) struct LotEntry {
     title: String,
     currency: String,
     state: LotState,
-    outcome: Option<LotOutcome>,
+    pub(super) outcome: Option<LotOutcome>,
     opens_at: Option<u64>,
     pub(super) closes_at: Option<u64>,
     start: u64,
@@ -250,17 +320,43 @@ pub(super) struct LotEntry {
     pub(super) bid: Option<u64>,
     bids: u64,
     pub(super) minimum: u64,
-    reserve_met: bool,
+    pub(super) reserve_met: bool,
     warning: bool,
     premium: Option<u64>,
     /// What an edit names, without the reserve.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) changes: Option<Map<String, Value>>,
+    /// With the action `step`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) ask: Option<u64>,
+    /// With the action `step`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) step: Option<u64>,
+    /// Of a countdown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) duration: Option<u64>,
+    /// On a sold lot, as are the members below. A webhook gets them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    hammer: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fee: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tax: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    total: Option<u64>,
 }
 
 impl LotEntry {
-    pub(super) fn of(command: &LotCommand, lot: &SaleLot, terms: &Terms) -> Self {
+    pub(super) fn of(command: &LotCommand, lot: &SaleLot, terms: &Terms, rules: Rules) -> Self {
         let view = lot.view(terms);
+        // In entries of the first rules, a buyer pays the price and the premium.
+        let is_more = |cost: &Cost| cost.total != view.price.saturating_add(cost.premium);
+        let cost = lot.cost().filter(|cost| rules != Rules::First || is_more(cost));
+        let (ask, step, duration) = match command {
+            LotCommand::Step { ask, step } => (*ask, *step, None),
+            LotCommand::Countdown(duration) => (None, None, Some(*duration)),
+            _ => (None, None, None),
+        };
         Self {
             action: LotAction::of(command),
             sale: lot.sale,
@@ -282,6 +378,13 @@ impl LotEntry {
             warning: view.warning,
             premium: view.premium,
             changes: None,
+            ask,
+            step,
+            duration,
+            hammer: cost.map(|cost| cost.hammer),
+            fee: cost.map(|cost| cost.fee),
+            tax: cost.map(|cost| cost.tax),
+            total: cost.map(|cost| cost.total),
         }
     }
 }
@@ -319,7 +422,7 @@ pub struct PrivateMaximum {
 }
 
 impl PrivateMaximum {
-    /// `amount` is the one that counts, after rounding.
+    /// `amount` is the one that counts: the first rules round it.
     #[must_use]
     pub fn of(bid: &Bid, amount: u64) -> Self {
         Self { id: bid.id.clone(), lot: bid.lot.clone(), subject: bid.paddle.clone(), amount }
@@ -329,4 +432,20 @@ impl PrivateMaximum {
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct LotOfMaximum {
     pub(super) lot: String,
+}
+
+/// The private members of a cancellation's entry, which its bidder also gets in the receipt.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct PrivateCancellation {
+    pub(super) id: String,
+    pub(super) lot: String,
+    /// The paddle.
+    pub(super) subject: String,
+}
+
+impl PrivateCancellation {
+    #[must_use]
+    pub fn of(Cancellation { id, lot, paddle, .. }: &Cancellation) -> Self {
+        Self { id: id.clone(), lot: lot.clone(), subject: paddle.clone() }
+    }
 }

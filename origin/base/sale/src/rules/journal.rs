@@ -6,9 +6,12 @@ use serde_json::Value;
 use super::bidding::StandingBid;
 use super::entry::{
     AnswerEntry, BidEntry, EnteredBidder, Entry, ListingEntry, LotEntry, LotOfMaximum,
-    PrivateMaximum, Registration, Reserve, Retraction, TermsEntry,
+    PrivateCancellation, PrivateMaximum, Registration, Replacement, Reserve, Retraction,
+    TermsEntry,
 };
-use super::{Bid, Identity, LotCommand, Particulars, SaleLot, Terms};
+use super::{
+    Bid, Cancellation, FLOOR, Identity, LotCommand, Notice, Particulars, Rules, SaleLot, Terms,
+};
 use crate::catalogue::{Changes, Listing};
 use crate::to_json;
 
@@ -32,19 +35,36 @@ struct Public<'a> {
 
 /// When and by whom a command is given, and what it has written. Each method that drafts an entry
 /// returns that entry's `seq`.
+#[derive(Clone)]
 pub struct Journal<'a> {
     /// Of the last entry.
     pub(super) seq: u64,
     pub(super) time: u64,
     clerk: Option<&'a str>,
+    /// All origins know the newest rules.
+    pub(super) has_newest_rules: bool,
     pub drafts: Vec<Draft>,
+    /// The lot and the paddle of each bidder who has been outbid.
+    pub outbid: Vec<(String, String)>,
 }
 
 impl<'a> Journal<'a> {
     /// For a command that follows entry `seq`. That of a bidder or of the clock has no `clerk`.
     #[must_use]
     pub fn new(seq: u64, time: u64, clerk: Option<&'a str>) -> Self {
-        Self { seq, time, clerk, drafts: Vec::new() }
+        Self { seq, time, clerk, has_newest_rules: false, drafts: Vec::new(), outbid: Vec::new() }
+    }
+
+    /// Says whether all origins know the newest rules, so that the sale may move to them.
+    #[must_use]
+    pub fn with_newest_rules(self, has_newest_rules: bool) -> Self {
+        Self { has_newest_rules, ..self }
+    }
+
+    pub(super) fn note_outbid(&mut self, lot: &str, paddle: &str) {
+        if paddle != FLOOR {
+            self.outbid.push((lot.to_owned(), paddle.to_owned()));
+        }
     }
 
     pub(super) fn is_clerks(&self) -> bool {
@@ -60,12 +80,20 @@ impl<'a> Journal<'a> {
         self.seq
     }
 
-    pub(super) fn terms(&mut self, terms: &Terms) -> u64 {
-        self.write(Entry::Terms(TermsEntry::of(terms)), None)
+    pub(super) fn terms(&mut self, terms: &Terms, rules: Rules) -> u64 {
+        self.write(Entry::Terms(TermsEntry::of(terms, rules)), None)
     }
 
-    pub(super) fn next_sale(&mut self, terms: &Terms, number: u32) -> u64 {
-        self.write(Entry::Next { sale: number, terms: TermsEntry::of(terms) }, None)
+    pub(super) fn next_sale(&mut self, terms: &Terms, rules: Rules, number: u32) -> u64 {
+        self.write(Entry::Next { sale: number, terms: TermsEntry::of(terms, rules) }, None)
+    }
+
+    pub(super) fn rules(&mut self, rules: Rules) -> u64 {
+        self.write(Entry::Rules { rules: rules.number() }, None)
+    }
+
+    pub(super) fn notice(&mut self, notice: &Notice) -> u64 {
+        self.write(Entry::Notice(notice.clone()), None)
     }
 
     pub(super) fn listing(&mut self, listing: &Listing, position: usize) -> u64 {
@@ -127,8 +155,31 @@ impl<'a> Journal<'a> {
         self.write(Entry::Retract(Retraction::Maximum { maximum }), Some(to_json(&private)))
     }
 
-    pub(super) fn lot(&mut self, command: &LotCommand, lot: &SaleLot, terms: &Terms) -> u64 {
-        let mut entry = LotEntry::of(command, lot, terms);
+    pub(super) fn cancellation(&mut self, cancellation: &Cancellation, maximum: u64) -> u64 {
+        let private = PrivateCancellation::of(cancellation);
+        self.write(Entry::CancelMax { maximum }, Some(to_json(&private)))
+    }
+
+    /// The retraction of entry `seq`, whose place `bid` takes.
+    pub(super) fn replacement(&mut self, bid: &Bid, seq: u64) -> u64 {
+        let entry = Replacement {
+            lot: bid.lot.clone(),
+            bids: [seq],
+            id: bid.id.clone(),
+            subject: bid.paddle.clone(),
+            source: bid.source,
+        };
+        self.write(Entry::Replace(entry), None)
+    }
+
+    pub(super) fn lot(
+        &mut self,
+        command: &LotCommand,
+        lot: &SaleLot,
+        terms: &Terms,
+        rules: Rules,
+    ) -> u64 {
+        let mut entry = LotEntry::of(command, lot, terms, rules);
         let mut private = None;
         if let LotCommand::Edit(changes) = command {
             entry.changes = Some(Changes { reserve: None, ..Changes::clone(changes) }.describe());

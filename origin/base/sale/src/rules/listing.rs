@@ -39,6 +39,9 @@ impl Sale {
             if let Some(objection) = self.objection(index, listing, updates, time) {
                 return Err(objection);
             }
+            if self.lots.get(&listing.lot).is_some_and(|known| !known.keeps_units_with(listing)) {
+                return Err(SaleRefusal::UnitsFixed);
+            }
         }
         let added = names.iter().filter(|name| !self.lots.contains_key(**name)).count();
         if self.lots.len() + added > LOTS_MAX { Err(SaleRefusal::TooManyLots) } else { Ok(()) }

@@ -6,16 +6,23 @@ mod bidders;
 mod bidding;
 mod bids;
 mod command;
+mod corrections;
+mod cost;
 mod entry;
+mod imports;
 mod journal;
 mod listing;
 mod lot;
+mod notice;
+mod prices;
+mod purchases;
 mod replay;
 mod series;
 mod terms;
 #[cfg(test)]
 mod tests;
 mod timing;
+mod version;
 mod views;
 
 use std::borrow::Cow;
@@ -26,18 +33,29 @@ use serde::{Deserialize, Serialize};
 use self::bidders::Bidder;
 pub use self::bidders::{BidderView, Displaced};
 use self::bidding::Cause;
-pub use self::command::{Bid, Command, FLOOR, Identity, LotCommand, Particulars, Source};
-pub use self::entry::PrivateMaximum;
+pub use self::command::{
+    Bid, Cancellation, Command, Commission, FLOOR, Identity, LotCommand, Particulars, Source,
+};
+pub use self::cost::{Channel, Rate};
+pub use self::entry::{PrivateCancellation, PrivateMaximum};
+pub use self::imports::Trial;
 pub use self::journal::{Draft, Journal};
 pub use self::lot::{LotOutcome, LotState, SaleLot};
+pub use self::notice::Notice;
+use self::notice::Noticeboard;
+pub use self::purchases::Purchase;
+use self::purchases::Purchases;
 pub use self::replay::{Replay, ReplayError};
 pub use self::series::{NextSale, SaleSummary};
 pub use self::terms::{Band, Increments, PremiumBand, Terms};
 pub use self::timing::{Moment, Timer};
-pub use self::views::{Book, SaleLotView, SaleView, Standing};
+use self::version::Rules;
+pub use self::views::{Book, Outbid, SaleLotView, SaleView, Standing};
+use crate::stored::by_name;
 use crate::{Refusal, SaleRefusal};
 
-/// A room's present sale. Snapshots store its fields by position, so it cannot gain one.
+/// A room's present sale.
+// Stored by position: see `stored` to add a field.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sale {
     terms: Terms,
@@ -61,6 +79,12 @@ pub struct Sale {
     catalogue: u64,
     /// The entry that last changed those or the current lot.
     pub revision: u64,
+    #[serde(default, with = "by_name")]
+    rules: Rules,
+    #[serde(default, with = "by_name")]
+    noticeboard: Noticeboard,
+    #[serde(default, with = "by_name")]
+    purchases: Purchases,
 }
 
 /// What an accepted command has become.
@@ -68,7 +92,7 @@ pub struct Sale {
 pub struct Accepted {
     /// Its own entry, or its last.
     pub seq: u64,
-    /// That of a bid, or of a maximum once it is rounded.
+    /// That with which a bid or a maximum counts.
     pub amount: Option<u64>,
 }
 
@@ -95,9 +119,17 @@ impl Sale {
 
     /// Decides a command, and drafts its entries in `journal`.
     pub fn apply(&mut self, command: &Command, journal: &mut Journal) -> Result<Accepted, Refusal> {
+        if self.may_adopt_newest_rules(journal) {
+            return self.adopt_and_decide(command, journal);
+        }
+        self.decide(command, journal)
+    }
+
+    fn decide(&mut self, command: &Command, journal: &mut Journal) -> Result<Accepted, Refusal> {
         let command = self.with_paddle_meant(command, journal);
         let seq = match &*command {
             Command::Bid(bid) => return self.take_bid(bid, journal),
+            Command::Replace { seq, bid } => return self.replace(*seq, bid, journal),
             Command::Terms(terms) => self.set_terms(terms, journal)?,
             Command::List { lots, updates } => self.list(lots, *updates, journal)?,
             Command::ListAt(listing, position) => self.list_at(listing, *position, journal)?,
@@ -112,13 +144,35 @@ impl Sale {
             }
             Command::Next(next) => self.begin_next(next, journal)?,
             Command::Lot(name, LotCommand::Retract(seq)) => self.retract(name, *seq, journal)?,
+            Command::Lot(name, LotCommand::Wait) => self.put_back(name, journal)?,
             Command::Lot(name, command) => self.change_lot(name, command, journal)?,
+            Command::Notice(notice) => self.post_notice(notice, journal),
+            Command::CancelMaximum(cancellation) => self.cancel_maximum(cancellation, journal)?,
+            Command::EnterAll(rows) => self.enter_all(rows, journal)?,
+            Command::LeaveAll(rows) => self.leave_all(rows, journal)?,
+            Command::AdoptRules => return Err(SaleRefusal::NotDue.into()),
         };
         Ok(Accepted { seq, amount: None })
     }
 
+    /// Makes several changes on a copy, which becomes the sale unless one is refused.
+    fn all_or_nothing<T>(
+        &mut self,
+        journal: &mut Journal,
+        change: impl FnOnce(&mut Self, &mut Journal) -> Result<T, Refusal>,
+    ) -> Result<T, Refusal> {
+        let mut sale = self.clone();
+        let mut drafted = journal.clone();
+        let outcome = change(&mut sale, &mut drafted)?;
+        *self = sale;
+        *journal = drafted;
+        Ok(outcome)
+    }
+
     fn with_paddle_meant<'a>(&self, command: &'a Command, journal: &Journal) -> Cow<'a, Command> {
-        if !journal.is_clerks() || matches!(command, Command::List { .. }) {
+        let is_list =
+            matches!(command, Command::List { .. } | Command::EnterAll(_) | Command::LeaveAll(_));
+        if !journal.is_clerks() || is_list {
             return Cow::Borrowed(command);
         }
         let mut command = command.clone();
@@ -133,7 +187,7 @@ impl Sale {
         if terms.currency != self.terms.currency && has_bids() {
             return Err(SaleRefusal::CurrencyInUse);
         }
-        let seq = journal.terms(terms);
+        let seq = journal.terms(terms, self.rules);
         self.terms = terms.clone();
         self.began_at.get_or_insert(journal.time);
         self.catalogue = seq;
@@ -148,11 +202,14 @@ impl Sale {
         command: &LotCommand,
         journal: &mut Journal,
     ) -> Result<u64, Refusal> {
+        if command.needs_a_running_sale() && self.lots.get(name).is_some_and(SaleLot::is_open) {
+            self.require_running()?;
+        }
         let lot = self.lots.get_mut(name).ok_or(Refusal::NotFound)?;
         let leader = lot.leader().map(str::to_owned);
         let outcome = lot.outcome;
-        lot.obey(command, &self.terms, journal.time)?;
-        let seq = journal.lot(command, lot, &self.terms);
+        lot.obey(command, &self.terms, self.rules, journal.time)?;
+        let seq = journal.lot(command, lot, &self.terms, self.rules);
         lot.revision = seq;
         if matches!(command, LotCommand::Edit(changes) if changes.reserve.is_some()) {
             lot.book_revision = seq;
@@ -174,16 +231,18 @@ impl Sale {
             LotCommand::Open | LotCommand::Reopen => Some(name),
             _ if current.is_some_and(SaleLot::is_open) => None,
             LotCommand::Start => Some(name),
-            LotCommand::End => {
-                let open = self.lots_after(None).into_iter().flatten().filter(|lot| lot.is_open());
-                let first = open.min_by_key(|lot| lot.listing.closes_at.unwrap_or(u64::MAX));
-                first.map(|lot| lot.listing.lot.as_str())
-            }
+            LotCommand::End => self.next_to_close(),
             _ => None,
         };
         if let Some(next) = next {
             self.current = Some(next.to_owned());
             self.revision = seq;
         }
+    }
+
+    fn next_to_close(&self) -> Option<&str> {
+        let open = self.lots_after(None)?.filter(|lot| lot.is_open());
+        let first = open.min_by_key(|lot| lot.listing.closes_at.unwrap_or(u64::MAX));
+        first.map(|lot| lot.listing.lot.as_str())
     }
 }

@@ -7,10 +7,13 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::entry::{
-    BidEntry, EnteredBidder, Entry, LotAction, LotEntry, LotOfMaximum, PrivateMaximum,
-    Registration, Reserve, Retraction,
+    BidEntry, EnteredBidder, Entry, LotAction, LotEntry, LotOfMaximum, PrivateCancellation,
+    PrivateMaximum, Registration, Replacement, Reserve, Retraction,
 };
-use super::{Bid, Command, Draft, Journal, LotCommand, NextSale, Sale, Source};
+use super::{
+    Bid, Cancellation, Command, Draft, Journal, LotCommand, LotOutcome, NextSale, Rules, Sale,
+    Source,
+};
 use crate::Refusal;
 use crate::catalogue::Changes;
 
@@ -31,6 +34,8 @@ pub enum ReplayError {
     LacksTerms,
     #[error("the sale has no terms yet")]
     BeforeTerms,
+    #[error("it follows the rules of version {0}: check it with a newer headwater")]
+    UnknownRules(u32),
     #[error("the rules refuse it: {0}")]
     Refused(#[from] Refusal),
     /// With the public members that the rules write.
@@ -114,12 +119,17 @@ impl Replay {
     fn repeat(&mut self, members: &Members, found: &Draft) -> Result<(), ReplayError> {
         let number = |name: &str| members.get(name).and_then(Value::as_u64).unwrap_or(0);
         let mut entry = Entry::deserialize(&found.public).map_err(|_| ReplayError::NoCommand)?;
+        let rules = match entry.rules() {
+            None => Rules::First,
+            Some(number) if number == Rules::Second.number() => Rules::Second,
+            Some(number) => return Err(ReplayError::UnknownRules(number)),
+        };
         if let Entry::Next { sale, terms } = entry {
             self.earlier_lots = self.lots().unwrap_or(0);
             if self.sale.is_none() && self.may_begin_later {
                 let earlier = sale.checked_sub(1).ok_or(ReplayError::LacksTerms)?;
                 let terms = terms.into_terms().ok_or(ReplayError::LacksTerms)?;
-                self.sale = Some(Sale::following(earlier, terms, number("seq")));
+                self.sale = Some(Sale::following(earlier, terms, rules, number("seq")));
                 return Ok(());
             }
             entry = Entry::Next { sale, terms };
@@ -130,7 +140,9 @@ impl Replay {
             _ => self.sale.as_mut().ok_or(ReplayError::BeforeTerms)?,
         };
         let clerk = members.get("clerk").and_then(Value::as_str);
-        let mut journal = Journal::new(number("seq").saturating_sub(1), number("time"), clerk);
+        let journal = Journal::new(number("seq").saturating_sub(1), number("time"), clerk);
+        // A sale moves to other rules only with an entry that names them.
+        let mut journal = journal.with_newest_rules(rules == Rules::NEWEST);
         sale.apply(&command, &mut journal)?;
         self.expected = journal.drafts.into();
         Ok(())
@@ -177,9 +189,20 @@ fn command_of(entry: Entry, private: Option<&Value>) -> Option<Command> {
         Entry::MaxBid => {
             let PrivateMaximum { id, lot, subject, amount } = read(private)?;
             let source = Source::Max;
-            bid_of(BidEntry { id, subject, lot, amount, source, shown: None, closes_at: None })
+            Command::Bid(Bid { amount: Some(amount), ..bid_of(id, lot, subject, source) })
         }
-        Entry::Bid(bid) => bid_of(bid),
+        Entry::Bid(BidEntry { id, subject, lot, amount, source, shown, .. }) => {
+            Command::Bid(Bid { amount: Some(amount), shown, ..bid_of(id, lot, subject, source) })
+        }
+        Entry::Replace(Replacement { lot, bids: [seq], id, subject, source }) => {
+            Command::Replace { seq, bid: bid_of(id, lot, subject, source) }
+        }
+        Entry::CancelMax { .. } => {
+            let PrivateCancellation { id, lot, subject } = read(private)?;
+            Command::CancelMaximum(Cancellation { id, lot, paddle: subject, identity: None })
+        }
+        Entry::Rules { .. } => Command::AdoptRules,
+        Entry::Notice(notice) => Command::Notice(notice),
         Entry::Answer(_) => return None,
         Entry::Retract(Retraction::Round { lot, bids, .. }) => {
             Command::Lot(lot, LotCommand::Retract(*bids.first()?))
@@ -192,17 +215,8 @@ fn command_of(entry: Entry, private: Option<&Value>) -> Option<Command> {
     })
 }
 
-fn bid_of(entry: BidEntry) -> Command {
-    Command::Bid(Bid {
-        id: entry.id,
-        lot: entry.lot,
-        paddle: entry.subject,
-        amount: Some(entry.amount),
-        source: entry.source,
-        shown: entry.shown,
-        currency: None,
-        identity: None,
-    })
+fn bid_of(id: String, lot: String, paddle: String, source: Source) -> Bid {
+    Bid { id, lot, paddle, amount: None, source, shown: None, currency: None, identity: None }
 }
 
 fn lot_command_of(entry: LotEntry, private: Option<&Value>) -> Option<LotCommand> {
@@ -215,6 +229,9 @@ fn lot_command_of(entry: LotEntry, private: Option<&Value>) -> Option<LotCommand
         LotAction::Open => LotCommand::Open,
         LotAction::Ask => LotCommand::Ask(entry.minimum),
         LotAction::Warn => LotCommand::Warn,
+        LotAction::Close if entry.outcome == Some(LotOutcome::Sold) && !entry.reserve_met => {
+            LotCommand::SellBelowReserve { seen: entry.bid, buyer: entry.leader }
+        }
         LotAction::Close => LotCommand::Close { seen: entry.bid, buyer: entry.leader },
         LotAction::Pass => LotCommand::Pass { seen: None },
         LotAction::Reopen => LotCommand::Reopen,
@@ -223,6 +240,9 @@ fn lot_command_of(entry: LotEntry, private: Option<&Value>) -> Option<LotCommand
         LotAction::End => LotCommand::End,
         LotAction::Extend => LotCommand::Extend(entry.closes_at?),
         LotAction::Suspend => LotCommand::Suspend,
+        LotAction::Step => LotCommand::Step { ask: entry.ask, step: entry.step },
+        LotAction::Wait => LotCommand::Wait,
+        LotAction::Countdown => LotCommand::Countdown(entry.duration?),
         // A retraction has an entry of another kind.
         LotAction::Retract => return None,
     })

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Journal, LotOutcome, Particulars, Sale, SaleLot, SaleRefusal, Terms};
+use super::{Journal, LotOutcome, Particulars, Rules, Sale, SaleLot, SaleRefusal, Terms};
 use crate::LotState;
 
 const SUMMARY_TITLE_CHARS: usize = 100;
@@ -43,8 +43,9 @@ impl Sale {
     }
 
     /// A sale without lots and bidders, which entry `seq` begins.
-    pub(super) fn following(earlier: u32, terms: Terms, seq: u64) -> Self {
-        Self { terms, earlier, first_seq: seq, catalogue: seq, revision: seq, ..Self::default() }
+    pub(super) fn following(earlier: u32, terms: Terms, rules: Rules, seq: u64) -> Self {
+        let empty = Self { terms, earlier, rules, ..Self::default() };
+        Self { first_seq: seq, catalogue: seq, revision: seq, ..empty }
     }
 
     pub(super) fn begin_next(
@@ -66,9 +67,13 @@ impl Sale {
             return Err(SaleRefusal::LotsWaiting);
         }
         let terms = Terms { title: next.title.clone(), ..self.terms.clone() };
-        let seq = journal.next_sale(&terms, self.number().saturating_add(1));
-        let following =
-            Self { began_at: self.began_at, ..Self::following(self.number(), terms, seq) };
+        let seq = journal.next_sale(&terms, self.rules, self.number().saturating_add(1));
+        let mut following = Self::following(self.number(), terms, self.rules, seq);
+        following.began_at = self.began_at;
+        following.noticeboard = self.noticeboard.cleared(seq);
+        if self.rules != Rules::First {
+            following.purchases = self.purchases_at_end();
+        }
         let ended = std::mem::replace(self, following);
         for (paddle, bidder) in ended.bidders.iter().filter(|_| next.keeps_bidders) {
             if bidder.entered != Particulars::default() {

@@ -1,14 +1,17 @@
-//! The terms of a sale: its currency, its table of increments and its buyer's premium.
+//! The terms of a sale: its currency, its table of increments and what buyers pay.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::Rate;
 use crate::INTEGER_MAX;
+use crate::stored::by_name;
 
-/// A percent in the unit of [`PremiumBand::rate`].
-const RATE_OF_A_PERCENT: u32 = 1_000;
+/// The ready tables reach this many powers of ten above 100.
+const DECADES: u32 = 7;
 
+// Stored by position: see `stored` to add a field.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Terms {
     pub title: Option<String>,
@@ -18,6 +21,23 @@ pub struct Terms {
     pub extend_by_ms: u64,
     /// By rising `from`.
     pub premium: Vec<PremiumBand>,
+    /// Of the premium and the online fee.
+    #[serde(default, with = "by_name")]
+    pub premium_tax: Option<Rate>,
+    /// Of the hammer price, if the buyer's own online bid or maximum wins.
+    #[serde(default, with = "by_name")]
+    pub online_fee: Option<Rate>,
+    /// Of the low estimate: the start of a lot that has none.
+    #[serde(default, with = "by_name")]
+    pub start_percent: Option<Rate>,
+    /// The address of the conditions of sale.
+    #[serde(default, with = "by_name")]
+    pub conditions: Option<String>,
+    #[serde(default, with = "by_name")]
+    pub logo: Option<String>,
+    /// Of the times in a catalogue file.
+    #[serde(default, with = "by_name")]
+    pub time_zone: Option<String>,
 }
 
 /// From this amount on, bids go up by `step`.
@@ -36,13 +56,50 @@ pub struct Increments(pub Vec<Band>);
 impl Increments {
     /// Steps of 5 to 10 %, for a currency with this many decimals.
     pub fn usual(decimals: u32) -> Self {
+        Self::by_decades(decimals, &[(100, 10), (200, 20), (500, 50)])
+    }
+
+    /// Bids from 200 to 500 go 200, 220, 250, 280, 300, and likewise in each higher power of ten.
+    pub fn two_five_eight(decimals: u32) -> Self {
+        let decade = [
+            (100, 10),
+            (200, 20),
+            (220, 30),
+            (280, 20),
+            (320, 30),
+            (380, 20),
+            (420, 30),
+            (480, 20),
+            (500, 50),
+        ];
+        Self::by_decades(decimals, &decade)
+    }
+
+    /// Steps of 5 up to 100, and then the bands of `decade`, again and again at ten times the size.
+    fn by_decades(decimals: u32, decade: &[(u64, u64)]) -> Self {
         let unit = 10_u64.pow(decimals);
-        let decade = |scale: u64| {
-            [(100, 10), (200, 20), (500, 50)]
-                .map(|(from, step)| Band { from: from * scale * unit, step: step * scale * unit })
-        };
-        let higher = (0..7).flat_map(|power| decade(10_u64.pow(power)));
-        Self([Band { from: 0, step: 5 * unit }].into_iter().chain(higher).collect())
+        let mut bands = vec![Band { from: 0, step: 5 * unit }];
+        for power in 0..DECADES {
+            let scale = unit * 10_u64.pow(power);
+            let band = |(from, step): &(u64, u64)| Band { from: from * scale, step: step * scale };
+            bands.extend(decade.iter().map(band));
+        }
+        Self(bands)
+    }
+
+    /// The ready table with this name.
+    pub fn named(name: &str, decimals: u32) -> Option<Self> {
+        match name {
+            "usual" => Some(Self::usual(decimals)),
+            "2-5-8" => Some(Self::two_five_eight(decimals)),
+            _ => None,
+        }
+    }
+
+    /// Its name, if it is a ready table.
+    pub(super) fn name(&self, decimals: u32) -> Option<&'static str> {
+        let is_it = |name: &&str| Self::named(name, decimals).as_ref() == Some(self);
+        ["usual", "2-5-8"].into_iter().find(is_it)
     }
 
     /// The band of `amount`, and where the next begins.
@@ -76,31 +133,29 @@ pub struct PremiumBand {
 impl PremiumBand {
     /// `None` unless `percent` is from 0 to 100, with three decimals at most.
     pub fn new(from: u64, percent: f64) -> Option<Self> {
-        let rate = percent * f64::from(RATE_OF_A_PERCENT);
-        let is_exact = (rate - rate.round()).abs() < 1e-6;
-        ((0.0..=100.0).contains(&percent) && is_exact)
-            .then(|| Self { from, rate: rate.round() as u32 })
+        Rate::from_percent(percent).map(|Rate(rate)| Self { from, rate })
     }
 
-    /// Without a fraction if it has none, as RFC 8785 writes numbers.
     pub fn percent(self) -> Value {
-        match self.rate % RATE_OF_A_PERCENT {
-            0 => (self.rate / RATE_OF_A_PERCENT).into(),
-            _ => (f64::from(self.rate) / f64::from(RATE_OF_A_PERCENT)).into(),
-        }
+        Rate(self.rate).percent()
     }
 }
 
 impl Terms {
     /// The premium on a hammer price. Half a minor unit is rounded up.
     pub fn premium_on(&self, hammer: u64) -> u64 {
-        let (mut rest, mut sum) = (hammer, 0_u128);
-        for band in self.premium.iter().rev() {
-            sum += u128::from(rest.saturating_sub(band.from)) * u128::from(band.rate);
-            rest = rest.min(band.from);
-        }
-        let whole = 100 * u128::from(RATE_OF_A_PERCENT);
-        u64::try_from((sum + whole / 2) / whole).unwrap_or(INTEGER_MAX)
+        let mut rest = hammer;
+        Rate::sum(self.premium.iter().rev().map(|band| {
+            let part = rest.saturating_sub(band.from);
+            rest -= part;
+            (Rate(band.rate), part)
+        }))
+    }
+
+    /// The start of a lot that has none of its own.
+    pub(super) fn start_for(&self, estimate_low: Option<u64>) -> u64 {
+        let share = self.start_percent.zip(estimate_low).map_or(0, |(rate, low)| rate.of(low));
+        self.increments.round_down(share).max(self.increments.next_above(0))
     }
 }
 
@@ -121,6 +176,16 @@ mod tests {
     fn the_usual_table_fits_the_currency() {
         assert_eq!(Increments::usual(2).next_above(120_000), 130_000);
         assert_eq!(Increments::usual(0).next_above(20_000), 22_000);
+    }
+
+    #[test]
+    fn the_table_2_5_8_has_those_digits_in_each_power_of_ten() {
+        let table = Increments::two_five_eight(0);
+        let bids = std::iter::successors(Some(190), |amount| Some(table.next_above(*amount)));
+        let expected = [190, 200, 220, 250, 280, 300, 320, 350, 380, 400, 420, 450, 480, 500, 550];
+        assert_eq!(bids.take(expected.len()).collect::<Vec<_>>(), expected);
+        assert_eq!(Increments::two_five_eight(2).next_above(220_000), 250_000);
+        assert_eq!((table.name(0), table.name(2)), (Some("2-5-8"), None));
     }
 
     #[test]

@@ -1,12 +1,11 @@
 //! What everybody, one bidder and the clerks each see of a sale.
 
-use std::cmp::Reverse;
-
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Band, LotOutcome, Sale, SaleLot, Source, Terms};
+use super::bidding::StandingBid;
+use super::{Band, Channel, LotOutcome, Notice, Rate, Sale, SaleLot, Source, Terms};
 use crate::LotState;
 use crate::catalogue::{Listing, decimals};
 
@@ -39,6 +38,32 @@ pub struct SaleView {
     began_at: u64,
     /// Entries before this one are not this sale's.
     first_seq: u64,
+    /// The version of the rules by which it runs.
+    #[serde(default = "first_rules")]
+    rules: u32,
+    /// `usual` or `2-5-8`, if `increments` are a ready table.
+    table: Option<String>,
+    /// Per cent of the premium and the online fee.
+    #[schemars(with = "Option<f64>")]
+    premium_tax: Option<Value>,
+    /// Per cent of the hammer price, if the buyer's own online bid or maximum wins.
+    #[schemars(with = "Option<f64>")]
+    online_fee: Option<Value>,
+    /// Per cent of the low estimate, for lots without a start of their own.
+    #[schemars(with = "Option<f64>")]
+    start_percent: Option<Value>,
+    /// The address of the conditions of sale.
+    conditions: Option<String>,
+    logo: Option<String>,
+    /// Of the times in a catalogue file.
+    time_zone: Option<String>,
+    /// What the clerk tells everybody.
+    notice: Option<Notice>,
+}
+
+/// An older origin does not name them.
+fn first_rules() -> u32 {
+    1
 }
 
 /// The buyer's premium on the part of a hammer price from this amount on.
@@ -94,7 +119,7 @@ pub struct SaleLotView {
     pub bids: u64,
     /// The least next bid.
     pub minimum: u64,
-    /// The table's step above `minimum`.
+    /// The step above `minimum`.
     increment: u64,
     /// Also true without a reserve.
     pub reserve_met: bool,
@@ -102,6 +127,18 @@ pub struct SaleLotView {
     pub warning: bool,
     /// The buyer's premium on a sold lot, by the terms at its hammer.
     pub premium: Option<u64>,
+    /// The clerk's step, in place of the table: a bid is `minimum` plus a multiple of it.
+    step: Option<u64>,
+    /// The duration of a running countdown, in milliseconds. Each bid starts it again.
+    countdown: Option<u64>,
+    /// On a sold lot: the price of all units.
+    pub hammer: Option<u64>,
+    /// On a sold lot: the online fee.
+    pub fee: Option<u64>,
+    /// On a sold lot: the tax on the premium and the fee.
+    pub tax: Option<u64>,
+    /// On a sold lot: all that its buyer pays.
+    pub total: Option<u64>,
     /// Of two versions of a lot, the one with the higher number is newer.
     pub revision: u64,
     #[serde(flatten)]
@@ -109,7 +146,7 @@ pub struct SaleLotView {
 }
 
 /// What only clerks get of a lot.
-#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Book {
     /// For clerks, as are the members below.
     reserve: Option<u64>,
@@ -125,6 +162,17 @@ pub struct Book {
     pub clip: Option<String>,
     /// It has been open.
     pub was_offered: bool,
+    /// Of the leader's bid.
+    pub channel: Option<Channel>,
+    /// The `sub` of the leader's token.
+    pub customer: Option<String>,
+    /// On a lot that was sold or left unsold: the paddle with the best bid that did not win.
+    pub underbidder: Option<String>,
+    /// That bid, for all units.
+    pub underbid: Option<u64>,
+    /// `start` follows from the sale's terms.
+    #[serde(default)]
+    is_start_derived: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -138,6 +186,8 @@ struct MaximumView {
     has_bid: bool,
     /// A retraction of the leading bid removes it too.
     goes_with_bid: bool,
+    /// Who has left it.
+    channel: Option<Channel>,
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -159,6 +209,28 @@ pub struct Standing {
     pub won: bool,
 }
 
+/// Tells the house that another bidder leads. Amounts are for one unit.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Outbid {
+    sale: u32,
+    lot: String,
+    paddle: String,
+    /// The `sub` of the bidder's token.
+    customer: Option<String>,
+    price: u64,
+    minimum: u64,
+    currency: String,
+}
+
+impl Outbid {
+    /// The length of its texts.
+    #[must_use]
+    pub fn text_bytes(&self) -> usize {
+        let customer = self.customer.as_ref().map_or(0, String::len);
+        self.lot.len() + self.paddle.len() + customer + self.currency.len()
+    }
+}
+
 impl SaleLotView {
     pub fn is_waiting(&self) -> bool {
         self.state == LotState::Waiting
@@ -170,6 +242,7 @@ impl SaleLotView {
 
     /// What a catalogue would have to say for this lot.
     pub fn listing(&self) -> Listing {
+        let is_start_derived = self.book.as_ref().is_some_and(|book| book.is_start_derived);
         Listing {
             lot: self.lot.clone(),
             title: self.title.clone(),
@@ -177,7 +250,7 @@ impl SaleLotView {
             image: self.image.clone(),
             estimate_low: self.estimate_low,
             estimate_high: self.estimate_high,
-            start: Some(self.start),
+            start: (!is_start_derived).then_some(self.start),
             reserve: self.book.as_ref().and_then(|book| book.reserve),
             opens_at: self.opens_at,
             closes_at: self.closes_at,
@@ -196,6 +269,7 @@ impl SaleLot {
         let prices = self.prices(terms);
         let highest = self.bidding.leading();
         let minimum = self.bidding.minimum(prices);
+        let cost = self.cost();
         SaleLotView {
             kind: "lot".to_owned(),
             sale: self.sale,
@@ -215,7 +289,7 @@ impl SaleLot {
             outcome: self.outcome,
             opens_at: listing.opens_at,
             closes_at: listing.closes_at,
-            extend_by: terms.extend_by_ms,
+            extend_by: self.extend_by(terms),
             start: prices.start,
             price: highest.map_or(prices.start, |bid| bid.amount),
             leader: self.leader().map(str::to_owned),
@@ -223,12 +297,26 @@ impl SaleLot {
             bid: highest.map(|bid| bid.seq),
             bids: self.bidding.count,
             minimum,
-            increment: prices.table.next_above(minimum).saturating_sub(minimum),
+            increment: prices.step_above(minimum).saturating_sub(minimum),
             reserve_met: self.is_reserve_met(),
             warning: self.warning,
             premium: self.premium,
+            step: self.step,
+            countdown: self.countdown,
+            hammer: cost.map(|cost| cost.hammer),
+            fee: cost.map(|cost| cost.fee),
+            tax: cost.map(|cost| cost.tax),
+            total: cost.map(|cost| cost.total),
             revision: self.revision,
             book: None,
+        }
+    }
+
+    fn underbid(&self) -> Option<&StandingBid> {
+        match self.outcome? {
+            LotOutcome::Sold => self.bidding.underbid(),
+            LotOutcome::Unsold => self.bidding.leading(),
+            LotOutcome::Withdrawn => None,
         }
     }
 
@@ -242,31 +330,40 @@ impl SaleLot {
 
 impl Sale {
     pub fn view(&self) -> SaleView {
-        let Terms { title, currency, increments, extend_by_ms, premium } = self.terms.clone();
-        let premium = premium.iter();
+        let terms = self.terms.clone();
+        let decimals = decimals(&terms.currency);
+        let premium = terms.premium.iter();
         let premium = premium.map(|band| PremiumView { from: band.from, percent: band.percent() });
         SaleView {
             kind: "sale".to_owned(),
             sale: self.number(),
-            title,
-            decimals: decimals(&currency),
-            currency,
-            increments: increments.0,
-            extend_by: extend_by_ms,
+            title: terms.title,
+            decimals,
+            currency: terms.currency,
+            table: terms.increments.name(decimals).map(str::to_owned),
+            increments: terms.increments.0,
+            extend_by: terms.extend_by_ms,
             premium: premium.collect(),
             current: self.current.clone(),
             lots: self.lots.len(),
             catalogue: self.catalogue,
             began_at: self.began_at.unwrap_or(0),
             first_seq: self.first_seq,
+            rules: self.rules(),
+            premium_tax: terms.premium_tax.map(Rate::percent),
+            online_fee: terms.online_fee.map(Rate::percent),
+            start_percent: terms.start_percent.map(Rate::percent),
+            conditions: terms.conditions,
+            logo: terms.logo,
+            time_zone: terms.time_zone,
+            notice: Some(self.notice()).filter(|notice| *notice != Notice::default()),
         }
     }
 
     /// A lot with its secrets.
     pub fn view_for_clerk(&self, lot: &SaleLot) -> SaleLotView {
         let name_of = |paddle: &str| self.bidders.get(paddle)?.name().cloned();
-        let mut maximums: Vec<_> = lot.bidding.maximums().collect();
-        maximums.sort_unstable_by_key(|(_, maximum)| Reverse(maximum.strength()));
+        let maximums = lot.bidding.ranking(self.rules, lot.prices(&self.terms));
         let maximums = maximums.into_iter().map(|(paddle, maximum)| MaximumView {
             seq: maximum.seq,
             subject: paddle.clone(),
@@ -274,6 +371,7 @@ impl Sale {
             amount: maximum.amount,
             has_bid: maximum.first_bid.is_some(),
             goes_with_bid: lot.bidding.maximum_of_last_round() == Some(maximum.seq),
+            channel: maximum.channel,
         });
         let history = lot.bidding.history().map(|bid| BidView {
             seq: bid.seq,
@@ -289,8 +387,40 @@ impl Sale {
             over_limit: lot.leader().is_some_and(|leader| self.is_over_limit(leader)),
             clip: None,
             was_offered: lot.has_opened,
+            channel: lot.winning_bid().and_then(|bid| self.channel_of(bid)),
+            customer: lot.leader().and_then(|leader| self.customer_of(leader)),
+            underbidder: lot.underbid().map(|bid| bid.paddle.clone()),
+            underbid: lot.underbid().map(|bid| lot.for_all_units(bid.amount)),
+            is_start_derived: lot.own_start().is_none(),
         };
         SaleLotView { book: Some(book), ..lot.view(&self.terms) }
+    }
+
+    /// The first rules do not keep who left a maximum. It was a clerk if its bidder has never bid.
+    fn channel_of(&self, bid: &StandingBid) -> Option<Channel> {
+        let has_bid = || self.bidders.get(&bid.paddle).is_some_and(|bidder| bidder.has_bid);
+        bid.channel().or_else(|| (!has_bid()).then_some(Channel::Commission))
+    }
+
+    /// The `sub` of a paddle's token.
+    fn customer_of(&self, paddle: &str) -> Option<String> {
+        let subject = self.token_of(paddle)?.subject.as_deref();
+        Some(subject.unwrap_or(paddle).to_owned())
+    }
+
+    /// `None` unless another bidder leads the lot.
+    pub fn outbid(&self, name: &str, paddle: &str) -> Option<Outbid> {
+        let lot = self.lots.get(name)?;
+        let leading = lot.winning_bid().filter(|bid| bid.paddle != paddle)?;
+        Some(Outbid {
+            sale: self.number(),
+            lot: name.to_owned(),
+            paddle: paddle.to_owned(),
+            customer: self.customer_of(paddle),
+            price: leading.amount,
+            minimum: lot.bidding.minimum(lot.prices(&self.terms)),
+            currency: self.terms.currency.clone(),
+        })
     }
 
     pub fn standings_of(&self, paddle: &str) -> Vec<Standing> {

@@ -5,6 +5,7 @@ mod examples;
 mod model;
 mod properties;
 mod replays;
+mod sale_day;
 mod series;
 
 use serde_json::{Value, json};
@@ -20,11 +21,23 @@ struct Saleroom {
     sale: Sale,
     /// Each with its `private`.
     entries: Vec<Value>,
+    time: u64,
+    has_newest_rules: bool,
 }
 
 impl Saleroom {
+    /// By the first rules.
     fn new(terms: Terms, lots: Vec<Listing>) -> Self {
-        let mut room = Self { sale: Sale::default(), entries: Vec::new() };
+        Self::with(false, terms, lots)
+    }
+
+    fn newest(terms: Terms, lots: Vec<Listing>) -> Self {
+        Self::with(true, terms, lots)
+    }
+
+    fn with(has_newest_rules: bool, terms: Terms, lots: Vec<Listing>) -> Self {
+        let mut room =
+            Self { sale: Sale::default(), entries: Vec::new(), time: BEGIN, has_newest_rules };
         room.run(Command::Terms(terms)).unwrap();
         room.run(Command::List { lots, updates: false }).unwrap();
         room
@@ -36,16 +49,21 @@ impl Saleroom {
 
     /// Returns the `seq` of the command's entry, or the refusal's reason.
     fn run(&mut self, command: Command) -> Result<u64, &'static str> {
-        let is_bidders = matches!(
+        use LotCommand::{End, Extend, Start};
+        let has_no_clerk = matches!(
             &command,
-            Command::Bid(Bid { identity: Some(_), .. }) | Command::Register { .. }
+            Command::Bid(Bid { identity: Some(_), .. })
+                | Command::Register { .. }
+                | Command::CancelMaximum(_)
+                | Command::Lot(_, Start | End | Extend(_))
         );
-        let mut journal = Journal::new(self.last_seq(), BEGIN, (!is_bidders).then_some("Cleo"));
+        let journal = Journal::new(self.last_seq(), self.time, (!has_no_clerk).then_some("Cleo"));
+        let mut journal = journal.with_newest_rules(self.has_newest_rules);
         let accepted = self.sale.apply(&command, &mut journal);
         for draft in journal.drafts {
             let mut entry = draft.public;
             entry["seq"] = json!(self.last_seq() + 1);
-            entry["time"] = json!(BEGIN);
+            entry["time"] = json!(self.time);
             if let Some(private) = draft.private {
                 entry["private"] = private;
             }

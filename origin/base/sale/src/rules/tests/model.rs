@@ -308,9 +308,7 @@ impl Lot {
                 coverage.insert("reopened");
                 self.phase = Phase::Open;
             }
-            LotCommand::Start | LotCommand::End | LotCommand::Extend(_) | LotCommand::Suspend => {
-                unreachable!("only the clock sends {command:?}")
-            }
+            _ => unreachable!("no step gives {command:?}"),
         }
         Ok(())
     }
@@ -367,6 +365,7 @@ impl Model {
                     self.current = Some(name.clone());
                 }
             }
+            _ => unreachable!("no step gives {command:?}"),
         }
         Ok(())
     }

@@ -33,7 +33,7 @@ fn expected_view(lot: &model::Lot, terms: &Terms) -> Value {
         json!({
             "seq": maximum.seq, "subject": maximum.paddle, "name": null,
             "amount": maximum.amount, "has_bid": lot.has_bid(&maximum),
-            "goes_with_bid": lot.goes_with_bid(&maximum),
+            "goes_with_bid": lot.goes_with_bid(&maximum), "channel": null,
         })
     });
     json!({
