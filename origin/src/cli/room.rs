@@ -51,8 +51,9 @@ fn describe(audit: &Audit, report: &Report) -> Vec<String> {
     for Receipted { seq, content, retracted, .. } in &report.receipts {
         lines.push(format!("the receipt is entry {seq}{signed}"));
         lines.extend(content.iter().map(|content| format!("  it is {content}")));
-        let retraction = |(seq, clerk): &(u64, String)| {
-            format!("  the clerk {clerk:?} has retracted it, in entry {seq}")
+        let retraction = |(seq, clerk): &(u64, String)| match clerk.as_str() {
+            "" => format!("  its bidder has cancelled it, in entry {seq}"),
+            clerk => format!("  the clerk {clerk:?} has retracted it, in entry {seq}"),
         };
         lines.extend(retracted.iter().map(retraction));
     }

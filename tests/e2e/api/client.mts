@@ -124,6 +124,14 @@ async function sale(api: Api) {
   ok(await api.PUT('/api/v1/rooms/{stream}/-/sale', { params: room, body: terms }));
   ok(await api.POST('/api/v1/rooms/{stream}/-/lots', { params: room, body: catalogue }));
   ok(await api.PATCH('/api/v1/rooms/{stream}/-/lots/{lot}', { ...lot('1'), body: { reserve: 12_000 } }));
+  ok(await api.POST('/api/v1/rooms/{stream}/-/bidders', { params: room, body: [{ paddle: '31', name: 'Cy' }] }));
+  const commissions = [{ paddle: '31', lot: '3', amount: 20_000 }];
+  ok(await api.POST('/api/v1/rooms/{stream}/-/maximums', { params: room, body: commissions }));
+  ok(await api.PUT('/api/v1/rooms/{stream}/-/notice', { params: room, body: { text: 'Welcome' } }));
+  ok(await api.DELETE('/api/v1/rooms/{stream}/-/notice', { params: room }));
+  ok(await api.POST('/api/v1/rooms/{stream}/-/lots/{lot}/open', lot('3')));
+  ok(await api.POST('/api/v1/rooms/{stream}/-/lots/{lot}/countdown', { ...lot('3'), body: { duration: '10m' } }));
+  ok(await api.POST('/api/v1/rooms/{stream}/-/lots/{lot}/wait', lot('3')));
   ok(await api.POST('/api/v1/rooms/{stream}/-/lots/{lot}/open', lot('1')));
   assert.equal(ok(await api.GET('/api/v1/rooms/{stream}/-/sale', { params: room })).current, '1');
   ok(await api.PUT('/api/v1/rooms/{stream}/-/lots/{lot}/ask', { ...lot('1'), body: { amount: 9_500 } }));

@@ -54,7 +54,8 @@ section! {
         /// Where events are posted.
         url: Option<HttpUrl> = None;
         /// Any of "stream.started", "stream.ended", "session.started", "session.ended",
-        /// "lot.closed", "lot.reopened", "publisher.unhealthy", "recording.finished". Empty: all.
+        /// "lot.closed", "lot.reopened", "bidder.outbid", "publisher.unhealthy",
+        /// "recording.finished". Empty: all.
         events: Vec<EventName> = Vec::new();
         /// Patterns of the streams whose events are sent. Empty: all.
         streams: Vec<StreamGlob> = Vec::new();
@@ -108,7 +109,7 @@ impl List for Webhook {
 pub struct EventName(String);
 
 impl EventName {
-    const SENT: [&str; 8] = [
+    const SENT: [&str; 9] = [
         "publisher.unhealthy",
         "stream.started",
         "stream.ended",
@@ -116,6 +117,7 @@ impl EventName {
         "session.ended",
         "lot.closed",
         "lot.reopened",
+        "bidder.outbid",
         "recording.finished",
     ];
 

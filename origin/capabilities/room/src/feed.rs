@@ -21,6 +21,8 @@ const DELETION: &str = "deletion/";
 
 /// The topic of a sale's terms.
 pub(crate) const SALE_TOPIC: &str = "sale";
+/// The topic of the clerk's notice. Like all that begin with [`SALE_TOPIC`], it is never evicted.
+pub(crate) const NOTICE_TOPIC: &str = "sale-notice";
 /// Begins the topic of a sale's lot. The sale's own limit bounds these.
 const SALE_LOT: &str = "sale/";
 

@@ -3,6 +3,7 @@
 use serde::Deserialize;
 use serde_json::Value;
 
+pub(crate) const BIDDER_OUTBID: &str = "bidder.outbid";
 pub(crate) const LOT_CLOSED: &str = "lot.closed";
 pub(crate) const LOT_REOPENED: &str = "lot.reopened";
 

@@ -38,7 +38,7 @@ pub(super) struct ReceiptView {
     /// A compact JWS over `room`, `seq` and `hash`, by a key of `/rooms/-/keys`.
     #[serde(skip_serializing_if = "Option::is_none")]
     signature: Option<String>,
-    /// Of a bid, in minor units. That of a maximum is rounded down to the table.
+    /// With which a bid or a maximum counts, in minor units.
     #[serde(skip_serializing_if = "Option::is_none")]
     amount: Option<u64>,
     /// Of a maximum: the members that its entry has sealed.

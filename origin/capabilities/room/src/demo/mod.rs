@@ -110,6 +110,7 @@ impl Demo {
             increments: Increments::usual(2),
             extend_by_ms: 0,
             premium: PremiumBand::new(0, 20.0).into_iter().collect(),
+            ..Terms::default()
         };
         self.clerk.command(Command::Terms(terms)).await?.receipt.outcome?;
         self.open_next().await

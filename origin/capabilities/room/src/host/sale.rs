@@ -3,7 +3,7 @@
 use headwater_sale::{Displaced, Sale, SaleLot};
 
 use super::outlet::Outlet;
-use crate::feed::{Effect, SALE_TOPIC, sale_lot_topic};
+use crate::feed::{Effect, NOTICE_TOPIC, SALE_TOPIC, sale_lot_topic};
 use crate::message::Notice;
 use crate::rules::SaleRoom;
 
@@ -38,6 +38,12 @@ impl SaleProgress {
         send_lots(outlet, &room.sale, since, is_first);
         if room.sale.revision > since || is_first {
             outlet.send(Effect::State(SALE_TOPIC.to_owned()), &room.sale.view());
+        }
+        // The feed may have an earlier host's notice.
+        let known_notice = if is_first { 0 } else { since };
+        if room.sale.notice_revision() > known_notice {
+            let notice = room.sale.notice();
+            outlet.send(Effect::State(NOTICE_TOPIC.to_owned()), &Notice::FromClerk(&notice));
         }
         tell_displaced(outlet, room, since);
         send_standings(outlet, room, since);

@@ -108,6 +108,10 @@ pub trait Node: Send + Sync + 'static {
     /// Reports the entry that closed a lot, once, where [`Self::offer_closing`] is not in use.
     fn lot_closed(&self, room: &StreamName, entry: &str);
 
+    /// Reports, once, that a bidder was outbid. `detail` is called only if a receiver wants it.
+    #[doc(hidden)]
+    fn bidder_outbid(&self, _room: &StreamName, _detail: &dyn Fn() -> serde_json::Value) {}
+
     /// The limits in force.
     fn limits(&self) -> Limits {
         Limits::default()

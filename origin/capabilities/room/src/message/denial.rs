@@ -49,6 +49,8 @@ pub(crate) enum Denial {
     NoSuchSale(u32),
     #[error("a sale needs every origin up and running this version")]
     TooOldForSale,
+    #[error("this is new in this version: it works once every origin is up and upgraded")]
+    TooOldForRequest,
     #[error("rooms can be deleted once every origin is up and runs this version")]
     TooOldForDeletion,
     #[error("the lot {0} is open: close it first")]
@@ -81,7 +83,9 @@ impl Denial {
             | Self::SubjectListeners
             | Self::AddressListeners => Reason::TooMany,
             Self::NoSuchMessage | Self::NoSuchRoom | Self::NoSuchSale(_) => Reason::NotFound,
-            Self::TooOldForSale | Self::TooOldForDeletion => Reason::TooOld,
+            Self::TooOldForSale | Self::TooOldForRequest | Self::TooOldForDeletion => {
+                Reason::TooOld
+            }
             Self::LotOpen(_) | Self::ClosingUnreported | Self::RoomChanged => Reason::InUse,
         }
     }

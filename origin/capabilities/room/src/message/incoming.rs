@@ -21,6 +21,7 @@ pub(crate) struct Offer {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Request {
     Bid(Offer),
+    CancelMaximum { id: String, lot: String },
     Vote { id: String, poll: String, choice: Choice },
     Text { id: String, text: String, is_question: bool },
     Upvote(Cursor),
@@ -91,6 +92,9 @@ fn request(message: &Value) -> Result<Request, Refused> {
             // Evidence only: a player that has no time yet must still be able to bid.
             shown: message["shown"].as_f64().filter(|time| *time >= 0.0).map(|time| time as u64),
         }),
+        Some("cancel-max") => {
+            Request::CancelMaximum { id: name(message, "id")?, lot: name(message, "lot")? }
+        }
         Some("vote") => Request::Vote {
             id: name(message, "id")?,
             poll: name(message, "poll")?,

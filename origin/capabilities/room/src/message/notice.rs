@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use headwater_sale::{Standing, to_json};
+use headwater_sale::{Purchase, Standing, to_json};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -44,6 +44,11 @@ pub(crate) enum Notice<'a> {
     Deleted {
         message: String,
     },
+    /// What a sale's clerk tells everybody.
+    #[serde(rename = "notice")]
+    FromClerk(&'a headwater_sale::Notice),
+    /// For one bidder: a lot that it has won in an earlier sale.
+    Purchase(&'a Purchase),
     /// Carries one of the following to the holders of the key with the tag `to`.
     Sealed {
         encrypted: String,

@@ -64,6 +64,7 @@ impl State {
 }
 
 /// Follows [`Applied`](crate::rules::Applied) in the answer to a batch. Older proposers do not read it.
+/// The bidders who were outbid follow it, if there are any.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Supplement {
     /// The time that the batch got.
@@ -137,7 +138,13 @@ impl Replica {
         let answered = batch.operations.iter().zip(&effects.applied.receipts);
         let supplement =
             Supplement { time: rooms.time(), privates: answered.map(disclose).collect() };
-        postcard::to_stdvec(&(effects.applied, supplement)).map_err(io::Error::other)
+        let outbid = rooms.outbid(&effects.outbid);
+        let answer = if outbid.is_empty() {
+            postcard::to_stdvec(&(effects.applied, supplement))
+        } else {
+            postcard::to_stdvec(&(effects.applied, supplement, outbid))
+        };
+        answer.map_err(io::Error::other)
     }
 
     /// Notes an election.

@@ -37,7 +37,11 @@ impl Applying<'_> {
         }
         state.has_newest_rules |= batch.has_newest_rules;
         timing::prepare_schedule(state);
-        let effects = Effects { has_older_format: state.extension.is_none(), ..Effects::default() };
+        let effects = Effects {
+            has_older_format: state.extension.is_none(),
+            has_newest_rules: state.has_newest_rules,
+            ..Effects::default()
+        };
         let mut applying = Applying { state, effects };
         let notes = batch.notes.as_deref().unwrap_or_default();
         for note in notes {
@@ -180,6 +184,8 @@ impl Applying<'_> {
                 let lots = uploads.take(upload, *count)?;
                 self.run_command(name, &Command::List { lots, updates: *updates }, clerk)
             }
+            // Decoding unpacks it.
+            SaleRequest::Named(_) => Err(SaleRefusal::UploadLost.into()),
         }
     }
 
@@ -193,9 +199,7 @@ impl Applying<'_> {
         }
         let room = self.state.rooms.get_mut(name).ok_or(SaleRefusal::NoSale)?;
         let sale = self.state.sales.get_mut(name).ok_or(SaleRefusal::NoSale)?;
-        if let Command::Bid(bid) = command
-            && sale.is_banned(bid, clerk.is_some(), &room.bans)
-        {
+        if sale.is_banned(command, clerk.is_some(), &room.bans) {
             return Err(Refusal::Banned);
         }
         let effects = &mut self.effects;
@@ -204,7 +208,7 @@ impl Applying<'_> {
     }
 }
 
-/// The lot and the amount for a bid's receipt. `counted` is the amount after a sale's rounding.
+/// The lot and the amount for a bid's receipt. `counted` is the amount with which a sale counts it.
 fn bid_in(action: &Action, counted: Option<u64>) -> Option<(String, u64)> {
     if let Action::Bid { lot, amount, .. } = action {
         return Some((lot.clone(), *amount));

@@ -1,5 +1,7 @@
 //! What a batch has done: its receipts, and the lines that it adds to the rooms' logs.
 
+use std::collections::BTreeSet;
+
 use headwater_sale::to_json;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -41,6 +43,10 @@ pub(crate) struct Effects {
     pub(super) closings: Vec<(String, Unreported)>,
     /// Older origins write these entries too, with a `minimum` that may be 0.
     pub(super) has_older_format: bool,
+    /// All origins know the newest rules of a sale.
+    pub(super) has_newest_rules: bool,
+    /// The room, the lot and the paddle of each bidder who was outbid.
+    pub(crate) outbid: BTreeSet<(String, String, String)>,
 }
 
 impl Effects {

@@ -21,6 +21,10 @@ pub struct Operation {
 }
 
 impl Operation {
+    pub(crate) fn needs_newest_rules(&self) -> bool {
+        self.action.of_sale().is_some_and(SaleAction::needs_newest_rules)
+    }
+
     /// A sale's operation as rooms without a sale, and older origins, know it.
     pub(crate) fn as_plain(&self) -> Option<Self> {
         let action = self.action.of_sale()?.plain()?;

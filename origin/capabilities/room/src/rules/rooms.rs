@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
+use headwater_sale::Outbid;
 use serde::{Deserialize, Serialize};
 
 use super::applying::Applying;
@@ -15,6 +16,9 @@ use super::{
     timing,
 };
 use crate::entry::{Head, Members};
+
+/// Keeps the answer to a batch below the cluster's message limit. That is some thousand bidders.
+const OUTBID_BYTES_MAX: usize = 128 << 10;
 
 /// All rooms.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,8 +108,29 @@ impl Rooms {
 
     /// The `private` that belongs in a bidder's receipt.
     pub(crate) fn disclosure(&self, operation: &Operation, receipt: &Receipt) -> Option<Members> {
-        let bid = operation.action.sale_bid()?;
-        self.sale(&operation.room)?.disclosure(bid, receipt)
+        let command = operation.action.of_sale()?.command()?;
+        self.sale(&operation.room)?.disclosure(command, receipt)
+    }
+
+    /// What the house is told of the bidders whom a batch has outbid, each with its room.
+    pub(crate) fn outbid(
+        &self,
+        bidders: &BTreeSet<(String, String, String)>,
+    ) -> Vec<(String, Outbid)> {
+        let mut bytes = 0;
+        let mut all = Vec::new();
+        for (room, lot, paddle) in bidders {
+            let Some(outbid) = self.sale(room).and_then(|known| known.sale.outbid(lot, paddle))
+            else {
+                continue;
+            };
+            bytes += room.len() + outbid.text_bytes();
+            if bytes > OUTBID_BYTES_MAX {
+                break;
+            }
+            all.push((room.clone(), outbid));
+        }
+        all
     }
 
     /// Completes a state that was decoded.

@@ -1,8 +1,10 @@
 //! What an operation asks of a room's sale.
 
+use std::borrow::Cow;
+
 use headwater_sale::catalogue::Listing;
-use headwater_sale::{Bid, Command, LotCommand, Source};
-use serde::{Deserialize, Serialize};
+use headwater_sale::{Bid, Cancellation, Command, LotCommand, Source};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
 use super::Action;
 use crate::entry::Hash;
@@ -13,6 +15,7 @@ use crate::secret::Secret;
 pub struct SaleAction {
     /// `None` for a bidder's own.
     pub(crate) clerk: Option<String>,
+    #[serde(serialize_with = "write_request", deserialize_with = "read_request")]
     pub(crate) request: SaleRequest,
     /// For a room that gets its first terms. The origin that commits it chooses it.
     pub(crate) secret: Option<Secret>,
@@ -34,6 +37,43 @@ pub(crate) enum SaleRequest {
         digest: u64,
         updates: bool,
     },
+    /// Only between nodes and in the Raft log: the JSON of a request with members that are stored by name.
+    Named(String),
+}
+
+impl SaleRequest {
+    /// Whether postcard would leave a part of it out.
+    fn has_named_members(&self) -> bool {
+        if matches!(self, Self::Command(Command::Bid(_) | Command::Register { .. })) {
+            return false;
+        }
+        let by_position = postcard::to_stdvec(self).and_then(|bytes| postcard::from_bytes(&bytes));
+        !by_position.is_ok_and(|read: Self| read == *self)
+    }
+
+    /// In the form that released nodes read, if that holds all of it.
+    fn to_stored(&self) -> serde_json::Result<Cow<'_, Self>> {
+        if !self.has_named_members() {
+            return Ok(Cow::Borrowed(self));
+        }
+        serde_json::to_string(self).map(|json| Cow::Owned(Self::Named(json)))
+    }
+
+    /// As a batch has it.
+    pub(crate) fn encode(&self) -> postcard::Result<Vec<u8>> {
+        postcard::to_stdvec(&self.to_stored().map_err(<postcard::Error as ser::Error>::custom)?)
+    }
+}
+
+fn write_request<S: Serializer>(request: &SaleRequest, serializer: S) -> Result<S::Ok, S::Error> {
+    request.to_stored().map_err(ser::Error::custom)?.serialize(serializer)
+}
+
+fn read_request<'de, D: Deserializer<'de>>(deserializer: D) -> Result<SaleRequest, D::Error> {
+    match SaleRequest::deserialize(deserializer)? {
+        SaleRequest::Named(json) => serde_json::from_str(&json).map_err(de::Error::custom),
+        request => Ok(request),
+    }
 }
 
 impl SaleAction {
@@ -41,11 +81,23 @@ impl SaleAction {
         Action::Sale(Box::new(Self { clerk, request, secret: None }))
     }
 
-    pub(crate) fn bid(&self) -> Option<&Bid> {
+    pub(crate) fn command(&self) -> Option<&Command> {
         match &self.request {
-            SaleRequest::Command(Command::Bid(bid)) => Some(bid),
+            SaleRequest::Command(command) => Some(command),
             _ => None,
         }
+    }
+
+    pub(crate) fn bid(&self) -> Option<&Bid> {
+        match self.command()? {
+            Command::Bid(bid) | Command::Replace { bid, .. } => Some(bid),
+            _ => None,
+        }
+    }
+
+    /// Whether origins of the first release with sales cannot read it.
+    pub(crate) fn needs_newest_rules(&self) -> bool {
+        self.command().is_some_and(Command::is_of_newest_rules) || self.request.has_named_members()
     }
 
     /// The same as a room without a sale knows it, if it does.
@@ -62,10 +114,13 @@ impl SaleAction {
     }
 
     pub(super) fn closes_a_lot(&self) -> bool {
-        use LotCommand::{Close, Pass, Withdraw};
+        use LotCommand::{Close, Pass, SellBelowReserve, Withdraw};
         matches!(
             self.request,
-            SaleRequest::Command(Command::Lot(_, Close { .. } | Pass { .. } | Withdraw))
+            SaleRequest::Command(Command::Lot(
+                _,
+                Close { .. } | SellBelowReserve { .. } | Pass { .. } | Withdraw
+            ))
         )
     }
 
@@ -81,7 +136,10 @@ impl SaleAction {
             SaleRequest::ListUpload { digest, updates, .. } => {
                 postcard::to_stdvec(&(digest, updates))
             }
-            request => postcard::to_stdvec(request),
+            SaleRequest::Command(Command::CancelMaximum(Cancellation { lot, paddle, .. })) => {
+                postcard::to_stdvec(&(lot, paddle))
+            }
+            request => request.encode(),
         };
         Hash::of(&encoded.unwrap_or_default()).short()
     }

@@ -3,7 +3,8 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use headwater_sale::{
-    Bid, Command, Draft, Journal, PrivateMaximum, Sale, SaleSummary, Source, to_json,
+    Bid, Command, Draft, Journal, PrivateCancellation, PrivateMaximum, Sale, SaleSummary, Source,
+    to_json,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -54,7 +55,9 @@ impl SaleRoom {
         clerk: Option<&str>,
         log: &mut Log,
     ) -> Result<Written, Refusal> {
-        let mut journal = Journal::new(log.head.seq, log.time, clerk);
+        let has_newest_rules = log.effects.has_newest_rules;
+        let mut journal =
+            Journal::new(log.head.seq, log.time, clerk).with_newest_rules(has_newest_rules);
         let ending = matches!(command, Command::Next(_)).then(|| self.sale.summary());
         let accepted = self.sale.apply(command, &mut journal)?;
         if let Some(summary) = ending {
@@ -63,6 +66,8 @@ impl SaleRoom {
         if let Some(clerk) = clerk {
             self.last_clerk = Some(clerk.to_owned());
         }
+        let outbid = journal.outbid.into_iter().filter(|_| has_newest_rules);
+        log.effects.outbid.extend(outbid.map(|(lot, paddle)| (log.room.to_owned(), lot, paddle)));
         let mut own = Written::at(*log.head);
         for draft in journal.drafts {
             let written = log.append(self.seal(draft, log.next_seq()));
@@ -95,22 +100,44 @@ impl SaleRoom {
         members
     }
 
-    /// Whether a bid's paddle or account is banned. A clerk may type a paddle without its zeros.
-    pub(super) fn is_banned(&self, bid: &Bid, is_clerks: bool, bans: &BTreeSet<String>) -> bool {
-        let account = bid.identity.as_ref().and_then(|identity| identity.subject.as_ref());
-        bans.contains(&bid.paddle)
-            || account.is_some_and(|account| bans.contains(account))
-            || is_clerks && bans.contains(&self.sale.paddle_meant(&bid.paddle))
+    /// Whether a command bids for a paddle or an account that is banned.
+    pub(super) fn is_banned(
+        &self,
+        command: &Command,
+        is_clerks: bool,
+        bans: &BTreeSet<String>,
+    ) -> bool {
+        match command {
+            Command::Bid(bid) | Command::Replace { bid, .. } => {
+                let account = bid.identity.as_ref().and_then(|identity| identity.subject.as_ref());
+                bans.contains(&bid.paddle)
+                    || account.is_some_and(|account| bans.contains(account))
+                    || is_clerks && self.is_typed_paddle_banned(&bid.paddle, bans)
+            }
+            Command::LeaveAll(rows) => {
+                rows.iter().any(|row| self.is_typed_paddle_banned(&row.paddle, bans))
+            }
+            _ => false,
+        }
     }
 
-    /// The `private` that belongs in the receipt of an accepted maximum.
-    pub(super) fn disclosure(&self, bid: &Bid, receipt: &Receipt) -> Option<Members> {
-        if bid.source != Source::Max {
-            return None;
-        }
+    /// A clerk may type a paddle without its zeros.
+    pub(crate) fn is_typed_paddle_banned(&self, typed: &str, bans: &BTreeSet<String>) -> bool {
+        bans.contains(typed) || bans.contains(&self.sale.paddle_meant(typed))
+    }
+
+    /// The `private` that belongs in the receipt of an accepted maximum, or of its cancellation.
+    pub(super) fn disclosure(&self, command: &Command, receipt: &Receipt) -> Option<Members> {
         let (seq, _) = receipt.outcome.ok()?;
-        let (_, amount) = receipt.bid.as_ref()?;
-        let bid = Bid { paddle: self.sale.paddle_meant(&bid.paddle), ..bid.clone() };
-        Some(self.secret.salted(seq, to_json(&PrivateMaximum::of(&bid, *amount))))
+        let private = match command {
+            Command::Bid(bid) if bid.source == Source::Max => {
+                let (_, amount) = receipt.bid.as_ref()?;
+                let bid = Bid { paddle: self.sale.paddle_meant(&bid.paddle), ..bid.clone() };
+                to_json(&PrivateMaximum::of(&bid, *amount))
+            }
+            Command::CancelMaximum(cancellation) => to_json(&PrivateCancellation::of(cancellation)),
+            _ => return None,
+        };
+        Some(self.secret.salted(seq, private))
     }
 }

@@ -22,8 +22,9 @@ use serde_json::Value;
 
 use crate::Replica;
 use crate::config::Rooms;
+use crate::entry::Hash;
 use crate::hub::{Limits, Node, Placement, Settings, Vouched};
-use crate::outline::{LOT_CLOSED, LOT_REOPENED, Outline};
+use crate::outline::{BIDDER_OUTBID, LOT_CLOSED, LOT_REOPENED, Outline};
 
 /// Digits of an entry's hash in the id of its event.
 const ID_DIGITS: usize = 24;
@@ -46,7 +47,7 @@ fn event_for(room: &StreamName, entry: &str) -> KeptEvent {
         id: outline.hash.chars().take(ID_DIGITS).collect(),
         name: outline.event().unwrap_or(LOT_CLOSED),
         stream: room.clone(),
-        time: headwater_media::WallTime((outline.time as i64).saturating_mul(1_000)),
+        time: wall_time(outline.time),
         detail: ("lot", entry),
     }
 }
@@ -72,6 +73,10 @@ fn placement_of(view: &View) -> Placement {
         nodes: hash(nodes.chain([view.config().version])),
         streams: owners.fold(0, u64::wrapping_add),
     }
+}
+
+fn wall_time(milliseconds: u64) -> headwater_media::WallTime {
+    headwater_media::WallTime((milliseconds as i64).saturating_mul(1_000))
 }
 
 fn milliseconds(time: headwater_media::WallTime) -> u64 {
@@ -168,6 +173,22 @@ impl Node for Surroundings {
 
     fn lot_closed(&self, room: &StreamName, entry: &str) {
         self.events.queue(&event_for(room, entry));
+    }
+
+    fn bidder_outbid(&self, room: &StreamName, detail: &dyn Fn() -> Value) {
+        if self.events.receivers_of(BIDDER_OUTBID, room).is_empty() {
+            return;
+        }
+        let detail = detail();
+        let now = self.now();
+        let id = Hash::of(format!("{room} {now} {detail}").as_bytes()).to_string();
+        self.events.queue(&KeptEvent {
+            id: id.chars().take(ID_DIGITS).collect(),
+            name: BIDDER_OUTBID,
+            stream: room.clone(),
+            time: wall_time(now),
+            detail: ("bidder", detail),
+        });
     }
 
     fn limits(&self) -> Limits {

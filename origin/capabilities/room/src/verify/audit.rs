@@ -53,7 +53,7 @@ pub struct Receipted {
     pub seq: u64,
     /// For a bid or a maximum of a sale: its kind, lot and amount, in words.
     pub content: Option<String>,
-    /// The entry that has retracted it, and that entry's clerk.
+    /// The entry that has retracted it, and that entry's clerk: empty if the bidder has cancelled it.
     pub retracted: Option<(u64, String)>,
 }
 

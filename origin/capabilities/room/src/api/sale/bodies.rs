@@ -1,84 +1,20 @@
 //! What clerks send. Numbers and texts are read as any JSON, so that a refusal can name the member
 //! and its rule.
 
+use std::ops::RangeInclusive;
+
 use headwater_context::values::Length;
 use headwater_http::Problem;
-use headwater_sale::catalogue::decimals;
-use headwater_sale::{
-    Band, Bid, Command, FLOOR, Increments, LotCommand, NextSale, Particulars, PremiumBand, Source,
-    Terms,
-};
+use headwater_sale::{Bid, Command, FLOOR, LotCommand, NextSale, Notice, Particulars, Source};
 use schemars::JsonSchema;
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-use crate::api::bodies::currency;
 use crate::message::{NAME_MAX, Refused, TEXT_MAX, integer, printable, text};
-use crate::rules::INTEGER_MAX;
 
-const BANDS_MAX: usize = 100;
+const COUNTDOWN_MS: RangeInclusive<u64> = 1_000..=3_600_000;
 /// As in a token.
 const BIDDER_NAME_MAX: usize = 200;
-
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct TermsBody {
-    #[schemars(with = "Option<String>")]
-    title: Option<Value>,
-    /// A code such as `EUR`.
-    currency: String,
-    /// By rising `from`, the first from 0. By default, steps of 5 to 10 %.
-    increments: Option<Vec<Band>>,
-    extend_by: Option<Length>,
-    /// By rising `from`, the first from 0. Each applies to the part of the hammer price in its band.
-    premium: Option<Vec<PremiumBody>>,
-}
-
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-struct PremiumBody {
-    from: u64,
-    percent: f64,
-}
-
-fn check_bands(starts: &[u64], what: &str) -> Result<(), Refused> {
-    let is_table = starts.first() == Some(&0) && starts.is_sorted_by(|one, next| one < next);
-    if is_table && starts.len() <= BANDS_MAX && starts.last() <= Some(&INTEGER_MAX) {
-        return Ok(());
-    }
-    Err(Refused::invalid(format!(
-        "`{what}` is a table of 1 to {BANDS_MAX} rows, the first with \"from\": 0 and each further \
-         one with a higher `from`"
-    )))
-}
-
-impl TermsBody {
-    pub(super) fn terms(self) -> Result<Terms, Problem> {
-        let currency = currency(self.currency)?;
-        let increments =
-            self.increments.map_or_else(|| Increments::usual(decimals(&currency)), Increments);
-        check_bands(&Vec::from_iter(increments.0.iter().map(|band| band.from)), "increments")?;
-        if increments.0.iter().any(|band| !(1..=INTEGER_MAX).contains(&band.step)) {
-            return Err(Refused::invalid("each `step` must be a whole number from 1").into());
-        }
-        let premium = self.premium.unwrap_or_default().into_iter();
-        let premium: Option<Vec<_>> =
-            premium.map(|band| PremiumBand::new(band.from, band.percent)).collect();
-        let premium = premium.ok_or_else(|| {
-            Refused::invalid("each `percent` must be from 0 to 100, with three decimals at most")
-        })?;
-        if !premium.is_empty() {
-            check_bands(&Vec::from_iter(premium.iter().map(|band| band.from)), "premium")?;
-        }
-        Ok(Terms {
-            title: self.title.map(|given| text(&given, "title", TEXT_MAX)).transpose()?,
-            currency,
-            increments,
-            extend_by_ms: self.extend_by.map_or(Ok(0), |given| given.milliseconds("extend_by"))?,
-            premium,
-        })
-    }
-}
 
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -147,6 +83,8 @@ pub(super) struct BidBody {
     amount: Option<Value>,
     /// If it is given, it must be the sale's.
     currency: Option<String>,
+    /// The lot's `bid`, if that is an internet bid. It is retracted, and this bid gets its amount.
+    replaces: Option<u64>,
 }
 
 /// `max` leaves a commission bid.
@@ -159,8 +97,13 @@ enum ClerksSource {
 }
 
 impl BidBody {
-    /// `key` is the request's `Idempotency-Key`.
-    pub(super) fn bid(self, lot: String, key: Option<&str>) -> Result<Bid, Refused> {
+    /// The bid, and the entry that it replaces. `key` is the request's `Idempotency-Key`.
+    pub(super) fn bid(self, lot: String, key: Option<&str>) -> Result<(Bid, Option<u64>), Refused> {
+        let is_for_the_room = self.amount.is_none() && !matches!(self.source, ClerksSource::Max);
+        if self.replaces.is_some() && !is_for_the_room {
+            let rule = "with `replaces`, `source` is floor or phone, and there is no `amount`";
+            return Err(Refused::invalid(rule));
+        }
         let (source, unnamed) = match self.source {
             ClerksSource::Floor => (Source::Floor, Some(FLOOR.to_owned())),
             ClerksSource::Phone => (Source::Phone, None),
@@ -168,7 +111,7 @@ impl BidBody {
         };
         let paddle = self.subject.map(|given| name(&given, "subject")).transpose()?.or(unnamed);
         let id = self.id.map(|given| name(&given, "id")).transpose()?.or(key.map(str::to_owned));
-        Ok(Bid {
+        let bid = Bid {
             id: id.map_or_else(crate::hub::random_id, Ok)?,
             lot,
             paddle: paddle
@@ -178,7 +121,8 @@ impl BidBody {
             shown: None,
             currency: self.currency,
             identity: None,
-        })
+        };
+        Ok((bid, self.replaces))
     }
 }
 
@@ -186,8 +130,70 @@ impl BidBody {
 #[serde(deny_unknown_fields)]
 pub(super) struct AskBody {
     /// In minor units, above the price.
-    #[schemars(with = "u64")]
-    pub(super) amount: Value,
+    #[schemars(with = "Option<u64>")]
+    amount: Option<Value>,
+    /// In minor units. It replaces the table for the rest of the lot, and null ends that.
+    #[serde(default, deserialize_with = "even_if_null")]
+    #[schemars(with = "Option<u64>")]
+    step: Option<Value>,
+}
+
+fn even_if_null<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {
+    Value::deserialize(deserializer).map(Some)
+}
+
+impl AskBody {
+    pub(super) fn command(self) -> Result<LotCommand, Refused> {
+        let ask = self.amount.map(|given| integer(&given, "amount")).transpose()?;
+        let step = match self.step {
+            None => {
+                let is_empty = || Refused::invalid("name an `amount`, a `step`, or both");
+                return ask.map(LotCommand::Ask).ok_or_else(is_empty);
+            }
+            Some(Value::Null) => None,
+            Some(given) => Some(integer(&given, "step")?),
+        };
+        if step == Some(0) {
+            return Err(Refused::invalid("`step` must be above 0, or null for the sale's table"));
+        }
+        Ok(LotCommand::Step { ask, step })
+    }
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct CountdownBody {
+    /// From 1 second to 1 hour. Each bid starts it again.
+    duration: Length,
+}
+
+impl CountdownBody {
+    pub(super) fn command(self) -> Result<LotCommand, Problem> {
+        let duration = self.duration.milliseconds("duration")?;
+        if !COUNTDOWN_MS.contains(&duration) {
+            let rule = "`duration` must be from 1 second to 1 hour, such as \"10s\"";
+            return Err(Refused::invalid(rule).into());
+        }
+        Ok(LotCommand::Countdown(duration))
+    }
+}
+
+/// It replaces the notice before it.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct NoticeBody {
+    /// For all bidders and the board.
+    #[schemars(with = "Option<String>")]
+    text: Option<Value>,
+    /// Open lots take no bids, and nothing opens or closes by time.
+    paused: Option<bool>,
+}
+
+impl NoticeBody {
+    pub(super) fn command(self) -> Result<Command, Refused> {
+        let text = self.text.map(|given| text(&given, "text", TEXT_MAX)).transpose()?;
+        Ok(Command::Notice(Notice { text, paused: self.paused == Some(true) }))
+    }
 }
 
 #[derive(Default, Deserialize, JsonSchema)]
@@ -198,11 +204,16 @@ pub(super) struct CloseBody {
     /// The paddle of a buyer on the floor.
     #[schemars(with = "Option<String>")]
     subject: Option<Value>,
+    /// In a sale: sells to the leading bid also if that is below the reserve.
+    below_reserve: Option<bool>,
 }
 
 impl CloseBody {
     pub(super) fn command(self) -> Result<LotCommand, Refused> {
         let buyer = self.subject.map(|given| name(&given, "subject")).transpose()?;
+        if self.below_reserve == Some(true) {
+            return Ok(LotCommand::SellBelowReserve { seen: self.seq, buyer });
+        }
         Ok(LotCommand::Close { seen: self.seq, buyer })
     }
 }

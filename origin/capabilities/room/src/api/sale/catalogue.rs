@@ -1,5 +1,6 @@
 //! A sale's terms and catalogue.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use headwater_http::Problem;
@@ -12,10 +13,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::bodies::{EditBody, TermsBody};
+use super::bodies::EditBody;
 use super::files::{self, DRY_RUN, File, mistake, refusal};
 use super::results::link_clips;
 use super::selling::{lot_name, on_lot};
+use super::terms::TermsBody;
 use super::{clerk, reader};
 use crate::api::changes::{Done, accepted};
 use crate::hub::{Clerk, Query};
@@ -94,11 +96,9 @@ pub(super) async fn import(
     let File { contents: mut catalogue, outline, terms } =
         files::read(&clerk, &call, read_lots).await?;
     if updates {
-        reconcile(&mut catalogue, &clerk.lots().await?);
-        let mistake = |(row, listing): &(usize, Listing)| {
-            listing.check().err().map(|mistake| Mistake { row: Some(*row), ..mistake })
-        };
-        let mistakes: Vec<_> = catalogue.rows.iter().filter_map(mistake).collect();
+        let known = clerk.lots().await?;
+        reconcile(&mut catalogue, &known);
+        let mistakes = mistakes_in_update(&catalogue, &known);
         if !mistakes.is_empty() {
             return Err(refusal(Reason::Invalid.code(), mistakes, &outline));
         }
@@ -123,6 +123,22 @@ pub(super) async fn import(
         Some(refusal) => Err(Refused::from(refusal).into()),
         None => Ok(Json(Import { dry_run, lots, warnings, outline })),
     }
+}
+
+/// What does not fit together once a file's rows are joined with the sale's lots.
+fn mistakes_in_update(catalogue: &Catalogue, known: &[SaleLotView]) -> Vec<Mistake> {
+    let with_maximums = known.iter().filter(|lot| lot.has_maximums());
+    let fixed_units: HashMap<_, _> =
+        with_maximums.map(|lot| (&lot.lot, lot.listing().units())).collect();
+    let mut mistakes = Vec::new();
+    for (row, listing) in &catalogue.rows {
+        if let Err(mistake) = listing.check() {
+            mistakes.push(Mistake { row: Some(*row), ..mistake });
+        } else if fixed_units.get(&listing.lot).is_some_and(|units| *units != listing.units()) {
+            mistakes.push(mistake(*row, "quantity", SaleRefusal::UnitsFixed.to_string()));
+        }
+    }
+    mistakes
 }
 
 async fn check_against_sale(

@@ -7,7 +7,7 @@ use headwater_sale::Band;
 use headwater_sale::catalogue::{
     Contents, Import, Mistake, Outline, Reading, UtcOffset, is_workbook,
 };
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::hub::{Clerk, Query};
@@ -39,6 +39,8 @@ const OTHER_TYPES: [&str; 4] = [
     "application/octet-stream",
 ];
 const FILE_BYTES_MAX: usize = 16 << 20;
+/// Bidders and commission bids go in one operation, which must leave room for the bids in its batch.
+const ROWS_BYTES_MAX: usize = 384 << 10;
 /// Mistakes in a problem's `detail`, and in its `errors`.
 const MISTAKES_MAX: (usize, usize) = (3, 100);
 
@@ -98,6 +100,15 @@ pub(super) async fn read<B, T: Send + 'static>(
         Ok(contents) => Ok(File { contents, outline, terms }),
         Err(mistakes) => Err(refusal(Reason::Invalid.code(), mistakes, &outline)),
     }
+}
+
+/// Refuses rows that do not fit into one operation.
+pub(super) fn check_size(rows: &impl Serialize) -> Result<(), Refused> {
+    let bytes = postcard::to_stdvec(rows).map_err(Refused::unavailable)?;
+    if bytes.len() <= ROWS_BYTES_MAX {
+        return Ok(());
+    }
+    Err(Refused::because(Reason::TooLarge, "the file's texts are too long: import it in two parts"))
 }
 
 pub(super) fn mistake(row: usize, column: &str, detail: String) -> Mistake {

@@ -4,9 +4,11 @@ mod bidders;
 mod bodies;
 mod catalogue;
 mod files;
+mod maximums;
 mod results;
 mod selling;
 mod series;
+mod terms;
 
 use std::sync::Arc;
 
@@ -25,12 +27,16 @@ const NEXT: &str = "/api/v1/rooms/{stream}/-/sale/next";
 const EARLIER: &str = "/api/v1/rooms/{stream}/-/sale/earlier";
 const BIDDERS: &str = "/api/v1/rooms/{stream}/-/bidders";
 const BIDDER: &str = "/api/v1/rooms/{stream}/-/bidders/{paddle}";
+const MAXIMUMS: &str = "/api/v1/rooms/{stream}/-/maximums";
+const NOTICE: &str = "/api/v1/rooms/{stream}/-/notice";
 const LOTS: &str = "/api/v1/rooms/{stream}/-/lots";
 const OPEN: &str = "/api/v1/rooms/{stream}/-/lots/{lot}/open";
 const BIDS: &str = "/api/v1/rooms/{stream}/-/lots/{lot}/bids";
 const BID: &str = "/api/v1/rooms/{stream}/-/lots/{lot}/bids/{seq}";
 const ASK: &str = "/api/v1/rooms/{stream}/-/lots/{lot}/ask";
 const WARN: &str = "/api/v1/rooms/{stream}/-/lots/{lot}/warn";
+const COUNTDOWN: &str = "/api/v1/rooms/{stream}/-/lots/{lot}/countdown";
+const WAIT: &str = "/api/v1/rooms/{stream}/-/lots/{lot}/wait";
 const CLOSE: &str = "/api/v1/rooms/{stream}/-/lots/{lot}/close";
 const PASS: &str = "/api/v1/rooms/{stream}/-/lots/{lot}/pass";
 const REOPEN: &str = "/api/v1/rooms/{stream}/-/lots/{lot}/reopen";
@@ -42,8 +48,13 @@ const SEQ: Parameter<String> =
 const OPERATOR: &str = "operator";
 
 pub(super) fn add(rooms: Arc<RoomService>, api: &mut Api) {
-    use catalogue::*;
-    use selling::*;
+    add_sale(Arc::clone(&rooms), api);
+    add_lots(Arc::clone(&rooms), api);
+    add_selling(rooms, api);
+}
+
+fn add_sale(rooms: Arc<RoomService>, api: &mut Api) {
+    use catalogue::{put_terms, terms};
     let mut api = api.with(rooms);
     let summary = "Sets the terms of a sale, which makes the room one. Needs `clerk`";
     for_clerks(api.add((Method::PUT, SALE), "putSale", summary, put_terms));
@@ -58,7 +69,28 @@ pub(super) fn add(rooms: Arc<RoomService>, api: &mut Api) {
     let summary = "Enters a bidder's name and limit, which overrule its token's. Needs `clerk`";
     for_clerks(api.add((Method::PUT, BIDDER), "putBidder", summary, bidders::put))
         .parameter(&bidders::PADDLE);
+    let summary = "Enters the names and limits in a file, all or nothing. Needs `clerk`";
+    of_file(api.add((Method::POST, BIDDERS), "importBidders", summary, bidders::import));
+    let summary = "Leaves the commission bids in a file, all or nothing. Needs `clerk`";
+    of_file(api.add((Method::POST, MAXIMUMS), "importMaximums", summary, maximums::import));
+    let summary = "Shows a text to all bidders, pauses the sale, or both. Needs `clerk`";
+    for_clerks(api.add((Method::PUT, NOTICE), "putNotice", summary, selling::put_notice));
+    let summary = "Removes the notice, and ends a pause. Needs `clerk`";
+    for_clerks(api.add((Method::DELETE, NOTICE), "deleteNotice", summary, selling::delete_notice));
+    let summary = "A sale's results, for a spreadsheet. Needs `clerk`";
+    for_clerks(api.add((Method::GET, RESULTS), "getResults", summary, results::get))
+        .parameter(&results::SALE)
+        .parameter(&results::SEPARATOR)
+        .sends(results::MEDIA_TYPE);
+    let summary = "A sale's results, as a workbook. Needs `clerk`";
+    for_clerks(api.add((Method::GET, RESULTS_XLSX), "getResultsXlsx", summary, results::get_xlsx))
+        .parameter(&results::SALE)
+        .sends(files::XLSX);
+}
 
+fn add_lots(rooms: Arc<RoomService>, api: &mut Api) {
+    use catalogue::{UPDATE, edit, import, lot, lots};
+    let mut api = api.with(rooms);
     let summary = "Adds a catalogue to a sale, all or nothing. Needs `clerk`";
     of_file(api.add((Method::POST, LOTS), "importLots", summary, import))
         .parameter(&UPDATE)
@@ -70,33 +102,32 @@ pub(super) fn add(rooms: Arc<RoomService>, api: &mut Api) {
     let summary = "Changes what it names of a sale's lot. Needs `clerk`";
     of_lot(api.add((Method::PATCH, LOT), "editLot", summary, edit));
     let summary = "Withdraws a lot from a sale. Needs `clerk`";
-    of_lot(api.add((Method::DELETE, LOT), "withdrawLot", summary, withdraw));
+    of_lot(api.add((Method::DELETE, LOT), "withdrawLot", summary, selling::withdraw));
+}
 
+fn add_selling(rooms: Arc<RoomService>, api: &mut Api) {
+    use selling::*;
+    let mut api = api.with(rooms);
     let summary = "Opens a sale's lot, and makes it the current one. Needs `clerk`";
     below_lot(api.add((Method::POST, OPEN), "openLot", summary, open));
     let summary = "Takes a floor, telephone or commission bid. Needs `clerk`";
     below_lot(api.add((Method::POST, BIDS), "takeBid", summary, take_bid));
     let summary = "Retracts the newest standing bid, or a maximum that has not bid. Needs `clerk`";
     below_lot(api.add((Method::DELETE, BID), "retractBid", summary, retract)).parameter(&SEQ);
-    let summary = "Sets the next minimum, also off the table. Needs `clerk`";
+    let summary = "Sets the next minimum, or a step for the rest of the lot. Needs `clerk`";
     below_lot(api.add((Method::PUT, ASK), "putAsk", summary, ask));
     let summary = "Gives fair warning, until the next bid. Needs `clerk`";
     below_lot(api.add((Method::POST, WARN), "warnLot", summary, warn));
+    let summary = "Lets an open lot close by itself. Each bid starts it again. Needs `clerk`";
+    below_lot(api.add((Method::POST, COUNTDOWN), "countDownLot", summary, count_down));
+    let summary = "Puts a lot that was opened by mistake back among the waiting. Needs `clerk`";
+    below_lot(api.add((Method::POST, WAIT), "putLotBack", summary, wait));
     let summary = "Closes a lot now; in a sale, the hammer. Needs `clerk`";
     of_lot(api.add((Method::POST, CLOSE), "closeLot", summary, close)).optional_body();
     let summary = "Closes a sale's lot unsold. Needs `clerk`";
     below_lot(api.add((Method::POST, PASS), "passLot", summary, pass)).optional_body();
     let summary = "Opens a closed lot of a sale again, at its last price. Needs `clerk`";
     below_lot(api.add((Method::POST, REOPEN), "reopenLot", summary, reopen));
-    let summary = "A sale's results, for a spreadsheet. Needs `clerk`";
-    for_clerks(api.add((Method::GET, RESULTS), "getResults", summary, results::get))
-        .parameter(&results::SALE)
-        .parameter(&results::SEPARATOR)
-        .sends(results::MEDIA_TYPE);
-    let summary = "A sale's results, as a workbook. Needs `clerk`";
-    for_clerks(api.add((Method::GET, RESULTS_XLSX), "getResultsXlsx", summary, results::get_xlsx))
-        .parameter(&results::SALE)
-        .sends(files::XLSX);
 }
 
 /// A console moves to another node when its own fails.

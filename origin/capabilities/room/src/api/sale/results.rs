@@ -7,7 +7,7 @@ use headwater_http::Problem;
 use headwater_http::api::{Call, Parameter};
 use headwater_media::WallTime;
 use headwater_sale::catalogue::{Dialect, ResultRow, write_results, write_results_xlsx};
-use headwater_sale::{FLOOR, LotOutcome, SaleLotView, SaleView, Source};
+use headwater_sale::{Channel, FLOOR, LotOutcome, SaleLotView, SaleView, Source};
 use http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE, HOST};
 use http::uri::Authority;
 
@@ -82,20 +82,30 @@ async fn lots_of(
 
 fn row_of(lot: SaleLotView) -> ResultRow {
     let is_sold = lot.outcome == Some(LotOutcome::Sold);
-    let (name, clip) = lot.book.map(|book| (book.name, book.clip)).unwrap_or_default();
+    let book = lot.book.unwrap_or_default();
+    let of_buyer = |text: Option<String>| text.filter(|_| is_sold).unwrap_or_default();
+    // An older origin names only the price and the premium.
+    let hammer = lot.hammer.or(is_sold.then_some(lot.price));
+    let total = lot.total.or(hammer.map(|hammer| hammer + lot.premium.unwrap_or(0)));
     ResultRow {
         lot: lot.lot,
         title: lot.title,
         outcome: lot.outcome.map_or("", LotOutcome::name),
-        subject: lot.leader.filter(|leader| is_sold && leader != FLOOR).unwrap_or_default(),
-        name: name.filter(|_| is_sold).unwrap_or_default(),
+        subject: of_buyer(lot.leader.filter(|leader| leader != FLOOR)),
+        name: of_buyer(book.name),
         source: lot.source.filter(|_| is_sold).map_or("", Source::name),
-        hammer: is_sold.then_some(lot.price),
+        hammer,
         premium: lot.premium,
         closed_at: lot.outcome.and(lot.closes_at),
-        clip: clip.unwrap_or_default(),
+        clip: book.clip.unwrap_or_default(),
+        channel: book.channel.filter(|_| is_sold).map_or("", Channel::name),
+        customer: of_buyer(book.customer),
         quantity: lot.quantity,
-        ..ResultRow::default()
+        tax: lot.tax,
+        fee: lot.fee,
+        total,
+        underbidder: book.underbidder.unwrap_or_default(),
+        underbid: book.underbid,
     }
 }
 

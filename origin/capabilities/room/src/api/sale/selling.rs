@@ -5,15 +5,15 @@ use std::sync::Arc;
 use headwater_access::Action;
 use headwater_http::api::Call;
 use headwater_http::{Problem, errors};
-use headwater_sale::{Command, LotCommand};
+use headwater_sale::{Command, LotCommand, Notice};
 use serde_json::Value;
 
-use super::bodies::{AskBody, BidBody, CloseBody, PassBody};
+use super::bodies::{AskBody, BidBody, CloseBody, CountdownBody, NoticeBody, PassBody};
 use super::clerk;
 use crate::api::bodies::LotBody;
 use crate::api::changes::{Done, accepted, perform, put_lot_named};
 use crate::hub::{Clerk, Query};
-use crate::message::{NAME_MAX, Reason, Refused, integer, text};
+use crate::message::{NAME_MAX, Reason, Refused, text};
 use crate::rules;
 use crate::service::RoomService;
 
@@ -45,9 +45,32 @@ pub(super) async fn withdraw(rooms: Arc<RoomService>, call: Call) -> Done {
 
 pub(super) async fn take_bid(rooms: Arc<RoomService>, call: Call<BidBody>) -> Done {
     let mut clerk = clerk(&rooms, &call).await?;
-    let bid = call.body().await?.bid(lot_name(&call)?, clerk.key.as_deref())?;
+    let (bid, replaces) = call.body().await?.bid(lot_name(&call)?, clerk.key.as_deref())?;
     clerk.key = Some(bid.id.clone());
-    accepted(&clerk.room, clerk.command(Command::Bid(bid)).await?)
+    let command = match replaces {
+        Some(seq) => Command::Replace { seq, bid },
+        None => Command::Bid(bid),
+    };
+    accepted(&clerk.room, clerk.command(command).await?)
+}
+
+pub(super) async fn wait(rooms: Arc<RoomService>, call: Call) -> Done {
+    on_lot(&clerk(&rooms, &call).await?, &call, LotCommand::Wait).await
+}
+
+pub(super) async fn count_down(rooms: Arc<RoomService>, call: Call<CountdownBody>) -> Done {
+    let clerk = clerk(&rooms, &call).await?;
+    on_lot(&clerk, &call, call.body().await?.command()?).await
+}
+
+pub(super) async fn put_notice(rooms: Arc<RoomService>, call: Call<NoticeBody>) -> Done {
+    let clerk = clerk(&rooms, &call).await?;
+    accepted(&clerk.room, clerk.command(call.body().await?.command()?).await?)
+}
+
+pub(super) async fn delete_notice(rooms: Arc<RoomService>, call: Call) -> Done {
+    let clerk = clerk(&rooms, &call).await?;
+    accepted(&clerk.room, clerk.command(Command::Notice(Notice::default())).await?)
 }
 
 pub(super) async fn retract(rooms: Arc<RoomService>, call: Call) -> Done {
@@ -70,7 +93,7 @@ pub(super) async fn ask(rooms: Arc<RoomService>, call: Call<AskBody>) -> Done {
     }
     let body: AskBody = serde_json::from_slice(&body)
         .map_err(|error| errors::invalid(format!("invalid JSON body: {error}")))?;
-    on_lot(&clerk?, &call, LotCommand::Ask(integer(&body.amount, "amount")?)).await
+    on_lot(&clerk?, &call, body.command()?).await
 }
 
 pub(super) async fn close(rooms: Arc<RoomService>, call: Call<CloseBody>) -> Done {

@@ -26,7 +26,7 @@ pub(super) const CATALOGUE: &str =
 
 // The bidding never reaches these amounts, so none of them may become public.
 pub(super) const RESERVE: u64 = 765_432_100;
-pub(super) const MAXIMUM: u64 = 654_320_000;
+pub(super) const MAXIMUM: u64 = 654_320_999;
 pub(super) const EARLY_MAXIMUM: u64 = 543_210_000;
 pub(super) const BID_LIMIT: u64 = 1_987_654_321;
 
@@ -88,7 +88,7 @@ impl AuctionHouse {
         let clerk = self.clerk();
         clerk.must("POST lots/1/open", ()).await;
         let receipts = vec![
-            self.ann().bid("max-bid", "1", MAXIMUM + 999).await,
+            self.ann().bid("max-bid", "1", MAXIMUM).await,
             self.ann().bid("max-bid", "3", EARLY_MAXIMUM).await,
             self.bob().bid("bid", "1", 20_000).await,
         ];

@@ -46,8 +46,9 @@ async fn the_webhook_gets_each_closing_and_reopening_in_order_with_its_clerk() {
     let house = AuctionHouse::with_catalogue().await;
     house.sell_two_lots().await;
     assert_eq!(
-        columns(&house.webhook_events(4).await, &["event", "leader", "clerk"]),
+        columns(&house.webhook_events(5).await, &["event", "leader", "clerk"]),
         json!([
+            ["bidder.outbid", null, null],
             ["lot.closed", "12", "cleo"],
             ["lot.reopened", "12", "cleo"],
             ["lot.closed", "12", "cleo"],

@@ -81,7 +81,9 @@ async fn a_corrected_file_keeps_sold_lots_and_absent_columns_and_warns_of_what_m
 
     let reserves = "Lot,Title,Reserve\n2A,Chair,5\n3,Globe,\n";
     let dry_run = clerk.must("POST lots?update=1&dry_run=1", reserves).await.json;
-    assert_eq!(dry_run["warnings"], json!(["these lots lose their reserve: 3"]));
+    let no_start = "lots without a start open at 10.00 EUR; give them a `start`, or set \
+                    `start_percent` in the sale's terms: 2A";
+    assert_eq!(dry_run["warnings"], json!(["these lots lose their reserve: 3", no_start]));
 }
 
 #[tokio::test]

@@ -7,6 +7,7 @@ mod catalogue;
 mod proof;
 mod results;
 mod rights;
+mod sale_day;
 
 use serde_json::Value;
 

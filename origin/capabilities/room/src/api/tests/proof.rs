@@ -78,7 +78,7 @@ async fn a_maximum_is_told_to_its_bidder_but_not_to_others_the_webhook_or_the_di
     assert!(ann.text.contains(&MAXIMUM.to_string()), "{}", ann.text);
     bob.read_until(r#""outcome":"unsold""#).await;
     assert_has_no_secret("Bob's feed", &bob.text);
-    assert_has_no_secret("the webhook", &house.webhook_events(4).await.to_string());
+    assert_has_no_secret("the webhook", &house.webhook_events(5).await.to_string());
     assert_has_no_secret("the room's file", &house.log_file().await);
 }
 

@@ -63,7 +63,7 @@ async fn the_webhook_is_told_which_sale_a_lot_is_of() {
     let house = AuctionHouse::with_catalogue().await;
     house.sell_two_lots().await;
     house.pass_a_lot_in_the_next_sale().await;
-    let passed = &house.webhook_events(5).await[4];
+    let passed = &house.webhook_events(6).await[5];
     assert_eq!(passed["sale"], 2);
     assert_eq!(passed["lot"], "1");
 }

@@ -40,7 +40,7 @@ impl Gate {
         let RoomRights { chat, bid, .. } = client.rights;
         let (class, is_allowed, right) = match request {
             Request::Ping => return Ok(()),
-            Request::Bid(_) => (Class::Durable, bid, "bid"),
+            Request::Bid(_) | Request::CancelMaximum { .. } => (Class::Durable, bid, "bid"),
             Request::Vote { .. } => (Class::Durable, chat || bid, "chat"),
             Request::Text { .. } => (Class::Text, chat, "chat"),
             Request::Upvote(_) | Request::Reaction(_) => (Class::Counted, chat || bid, "chat"),

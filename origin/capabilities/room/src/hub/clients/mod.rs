@@ -7,7 +7,7 @@ mod visitor;
 
 use std::sync::Arc;
 
-use headwater_sale::{Bid, Command, Source};
+use headwater_sale::{Bid, Cancellation, Command, Source};
 
 pub use self::client::Client;
 use self::filter::WordFilter;
@@ -71,6 +71,13 @@ impl Intake {
             Request::Bid(offer) => {
                 let id = offer.id.clone();
                 self.submit(client, id, self.action_for(visitor, offer)?).await
+            }
+            Request::CancelMaximum { id, lot } => {
+                let paddle = client.subject.clone().unwrap_or_default();
+                let identity = Some(visitor.identity.clone());
+                let cancellation = Cancellation { id: id.clone(), lot, paddle, identity };
+                let request = SaleRequest::Command(Command::CancelMaximum(cancellation));
+                self.submit(client, id, SaleAction::action(None, request)).await
             }
             Request::Vote { id, poll, choice } => {
                 self.submit(client, id, Action::Vote { poll, choice }).await

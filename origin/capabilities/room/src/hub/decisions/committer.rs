@@ -5,9 +5,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use headwater_media::StreamName;
-use headwater_sale::Command;
+use headwater_sale::{Command, Outbid, to_json};
 
-use super::{Decided, commit_admitted, older};
+use super::{Decided, decide_admitted, older};
 use crate::Replica;
 use crate::hub::logs::Health;
 use crate::hub::{Failure, Node, count_refusal};
@@ -84,9 +84,19 @@ impl Committer {
         let has_sale_action = batch.iter().any(|operation| operation.action.of_sale().is_some());
         let has_older_origins = has_sale_action && !self.may_use_notes().await;
         let prepare = if has_older_origins { older::for_origins } else { with_secret };
-        let batch = self.admit(batch).into_iter().map(|admitted| prepare(admitted?)).collect();
-        let commit = |admitted| async { Ok(self.commit(admitted, Vec::new()).await?.receipts) };
-        commit_admitted(batch, commit).await
+        let lacks_newest_rules = batch.iter().any(Operation::needs_newest_rules)
+            && (has_older_origins || !self.may_begin_newest_rules().await);
+        let check = |operation: Operation| match lacks_newest_rules {
+            true => older::without_newest_rules(operation),
+            false => Ok(operation),
+        };
+        let admitted = self.admit(batch).into_iter();
+        let batch = admitted.map(|admitted| prepare(check(admitted?)?)).collect();
+        let commit = |admitted| async {
+            let committed = self.commit(admitted, Vec::new()).await?;
+            Ok(committed.receipts.into_iter().map(Ok).collect())
+        };
+        decide_admitted(batch, commit).await
     }
 
     /// For a relay, which has no key.
@@ -101,7 +111,7 @@ impl Committer {
                 self.sign(room, signed);
             }
         }
-        Ok(all)
+        Ok(all.into_iter().map(older::for_any_relay).collect())
     }
 
     /// Refuses the operations that cannot be taken now. Closings always can: they are few, and a room
@@ -146,7 +156,10 @@ impl Committer {
         if !has_notes {
             return Ok(Committed { receipts, time: None });
         }
-        let Supplement { time, privates } = postcard::from_bytes(rest)?;
+        let (Supplement { time, privates }, rest) = postcard::take_from_bytes(rest)?;
+        if !rest.is_empty() {
+            self.report_outbid(postcard::from_bytes(rest)?);
+        }
         for (signed, private) in receipts.iter_mut().zip(privates) {
             signed.private = private;
         }
@@ -162,6 +175,15 @@ impl Committer {
         }
     }
 
+    /// Nothing sends these again: a later bid soon outdates them.
+    fn report_outbid(&self, all: Vec<(String, Outbid)>) {
+        for (room, outbid) in all {
+            if let Ok(room) = StreamName::parse(&room) {
+                self.node.bidder_outbid(&room, &|| to_json(&outbid));
+            }
+        }
+    }
+
     pub(crate) async fn may_use_notes(&self) -> bool {
         let has_used_them = self.replica.rooms().extension().is_some();
         has_used_them || self.node.all_origins_are_current().await
@@ -170,8 +192,14 @@ impl Committer {
     /// A cluster begins to use them with a change by an operator or a clerk, never by its upgrade alone.
     async fn may_use_newest_rules(&self, operations: &[Operation]) -> bool {
         let has_used_them = self.replica.rooms().has_newest_rules;
-        let has_change = || operations.iter().any(|operation| operation.subject.is_empty());
-        has_used_them || has_change() && self.node.require_newest_rules().await
+        let is_change =
+            |operation: &Operation| operation.subject.is_empty() || operation.needs_newest_rules();
+        has_used_them || operations.iter().any(is_change) && self.node.require_newest_rules().await
+    }
+
+    async fn may_begin_newest_rules(&self) -> bool {
+        let has_used_them = self.replica.rooms().has_newest_rules;
+        has_used_them || self.node.require_newest_rules().await
     }
 
     /// The note that registers this origin's receivers, if the state has others for it.

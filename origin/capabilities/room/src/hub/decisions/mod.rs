@@ -101,8 +101,8 @@ async fn decide(
     }
 }
 
-/// Commits those of a batch that are not refused already, and answers all in their order.
-async fn commit_admitted<F: Future<Output = Result<Vec<Signed>, Failure>>>(
+/// Has those of a batch decided that are not refused already, and answers all in their order.
+async fn decide_admitted<F: Future<Output = Result<Vec<Decided>, Failure>>>(
     batch: Vec<Result<Operation, Refused>>,
     commit: impl FnOnce(Vec<Operation>) -> F,
 ) -> Result<Vec<Decided>, Failure> {
@@ -121,7 +121,7 @@ async fn commit_admitted<F: Future<Output = Result<Vec<Signed>, Failure>>>(
     let mut receipts = receipts.into_iter();
     let answer = |refusal| match refusal {
         Some(refused) => Err(refused),
-        None => receipts.next().ok_or_else(|| Refused::unavailable(Failure::NoReceipt)),
+        None => receipts.next().unwrap_or_else(|| Err(Refused::unavailable(Failure::NoReceipt))),
     };
     Ok(refusals.into_iter().map(answer).collect())
 }

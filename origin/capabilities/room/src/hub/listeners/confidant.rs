@@ -85,6 +85,7 @@ impl Confidant {
         now: u64,
     ) -> Vec<(Cursor, String)> {
         let mut notices: Vec<_> = confided.standings.iter().map(Notice::Standing).collect();
+        notices.extend(confided.purchases.iter().map(Notice::Purchase));
         if confided.is_paddle_taken {
             notices.push(Notice::PaddleTaken);
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use headwater_media::StreamName;
 use headwater_sale::catalogue::Listing;
-use headwater_sale::{Command, LotCommand, Sale, SaleLotView};
+use headwater_sale::{Command, LotCommand, Sale, SaleLotView, to_json};
 use serde::de::DeserializeOwned;
 
 use super::{Query, earlier};
@@ -42,7 +42,13 @@ impl Clerk {
     }
 
     pub(crate) async fn command(&self, command: Command) -> Result<Signed, Refused> {
-        let is_large = matches!(command, Command::Terms(_) | Command::Lot(_, LotCommand::Edit(_)));
+        let is_large = matches!(
+            command,
+            Command::Terms(_)
+                | Command::Lot(_, LotCommand::Edit(_))
+                | Command::EnterAll(_)
+                | Command::LeaveAll(_)
+        );
         let _turn = if is_large { Some(self.hub.decisions.turn_for_large().await) } else { None };
         self.submit(self.key.as_deref(), SaleRequest::Command(command)).await
     }
@@ -53,7 +59,7 @@ impl Clerk {
 
     /// Puts all the lots into the catalogue, or none.
     pub(crate) async fn list(&self, lots: &[Listing], updates: bool) -> Result<Signed, Refused> {
-        let encoded = postcard::to_stdvec(lots).map_err(Refused::unavailable)?;
+        let digest = digest_of(lots).map_err(Refused::unavailable)?;
         let upload = random_id()?;
         let mut offset = 0;
         while offset < lots.len() {
@@ -64,7 +70,6 @@ impl Clerk {
             self.submit(None, request).await?.receipt.outcome?;
             offset += count;
         }
-        let digest = Hash::of(&encoded).short();
         let request = SaleRequest::ListUpload { upload, count: lots.len(), digest, updates };
         self.submit(self.key.as_deref(), request).await
     }
@@ -110,9 +115,19 @@ impl Clerk {
     }
 }
 
+/// Tells one catalogue from another. For one that a released node can send, it is the same as there.
+fn digest_of(lots: &[Listing]) -> postcard::Result<u64> {
+    let by_position = postcard::to_stdvec(lots)?;
+    if postcard::from_bytes::<Vec<Listing>>(&by_position)? == lots {
+        return Ok(Hash::of(&by_position).short());
+    }
+    Ok(Hash::of(to_json(&lots).to_string().as_bytes()).short())
+}
+
 /// How many of the first lots go into one operation: at least one.
 fn fitting(lots: &[Listing]) -> usize {
-    let size_of = |listing| postcard::to_stdvec(listing).map_or(0, |bytes| bytes.len());
+    // JSON is the longer of the two forms in which they may be sent.
+    let size_of = |listing| serde_json::to_vec(listing).map_or(0, |bytes| bytes.len());
     let sums = lots.iter().scan(0, |sum, listing| {
         *sum += size_of(listing);
         Some(*sum)

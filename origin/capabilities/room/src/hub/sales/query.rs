@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use headwater_sale::catalogue::Listing;
-use headwater_sale::{Identity, Sale, SaleLot, SaleLotView, Standing};
+use headwater_sale::{Commission, Identity, Purchase, Sale, SaleLot, SaleLotView, Standing};
 use serde::{Deserialize, Serialize};
 
 use crate::hub::Failure;
@@ -52,6 +52,8 @@ pub(crate) enum Query {
     },
     /// Answered by the room's [`EndedSale`](crate::rules::EndedSale)s.
     Ended,
+    /// Answered by a [`Trial`](headwater_sale::Trial) for each.
+    TryOut(Vec<Commission>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -70,6 +72,8 @@ pub(crate) struct Confided {
     /// The sale has yet to learn what the listener's token says.
     pub(crate) is_unregistered: bool,
     pub(crate) is_paddle_taken: bool,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) purchases: Vec<Purchase>,
 }
 
 /// An answer that is taken from the rooms while they are locked.
@@ -100,7 +104,7 @@ impl Query {
     pub(super) fn needs_clerk(&self) -> bool {
         match self {
             Self::Lots { as_clerk, .. } | Self::Lot { as_clerk, .. } => *as_clerk,
-            Self::Unseal(_) | Self::Bidders { .. } => true,
+            Self::Unseal(_) | Self::Bidders { .. } | Self::TryOut(_) => true,
             Self::Terms | Self::Ended | Self::Objections { .. } | Self::Confide { .. } => false,
         }
     }
@@ -143,6 +147,16 @@ impl Query {
                 Ok(format!("[{}]", texts.join(",")))
             }
             Self::Ended => json(&room.ended),
+            Self::TryOut(rows) => {
+                let mut trials = sale.try_out(rows, rooms.head(name).seq, now);
+                let bans = &rooms.room(name).ok_or(Refusal::NotFound)?.bans;
+                for (row, trial) in rows.iter().zip(&mut trials) {
+                    if room.is_typed_paddle_banned(&row.paddle, bans) {
+                        trial.refusal = Some(Refusal::Banned);
+                    }
+                }
+                json(&trials)
+            }
             Self::Unseal(entries) => {
                 let unseal = |(seq, encrypted): &(u64, String)| secret.unseal(*seq, encrypted);
                 let privates: Option<Vec<_>> = entries.iter().map(unseal).collect();
@@ -160,6 +174,7 @@ impl Confided {
         if sale.token_of(paddle).is_none_or(|holder| holder.subject == identity.subject) {
             self.standings = sale.standings_of(paddle);
         }
+        self.purchases = sale.purchases_of(paddle, identity.subject.as_deref());
         self.is_unregistered = sale.is_news(paddle, identity);
         self.is_paddle_taken = sale.token_that_counts(paddle, identity).is_err();
     }

@@ -6,6 +6,7 @@ mod filter;
 mod logs;
 mod outages;
 mod released;
+mod sale_day;
 mod sales;
 mod series;
 
@@ -23,7 +24,7 @@ use tokio::time::Instant;
 
 use super::{Call, Client, Hub, Limits, Node, Placement, Settings, Vouched};
 use crate::outline::event_of;
-use crate::rules::{Action, LotTerms};
+use crate::rules::{Action, LotTerms, Operation};
 use crate::testing::MemoryDisk;
 use crate::{Replica, file_of};
 
@@ -49,6 +50,10 @@ struct Shared {
     commit_delay: f64,
     /// Nodes that know only the calls of the released version.
     older: BTreeSet<u64>,
+    /// The origins know sales, but only by the first rules.
+    has_first_rules_only: bool,
+    /// What the webhook was told of bidders who were outbid.
+    outbid: Vec<Value>,
     /// Nodes that are up and do not answer.
     silent: BTreeSet<u64>,
     /// Replaces the first origin as every room's host.
@@ -283,7 +288,10 @@ impl Node for TestNode {
             (Arc::clone(&process.ok_or("no answer")?.hub), shared.older.contains(&node))
         };
         let last_released = postcard::to_stdvec(&Call::Introduction(name("a"))).unwrap()[0];
-        if is_older && call[0] > last_released {
+        let is_too_new = self.world.shared.lock().has_first_rules_only
+            && matches!(postcard::from_bytes(&call), Ok(Call::Decide(batch))
+                if batch.iter().any(Operation::needs_newest_rules));
+        if is_older && call[0] > last_released || is_too_new {
             return Ok(postcard::to_stdvec(&Err::<(), _>(NOT_UNDERSTOOD)).unwrap());
         }
         let answer = hub.answer(&call).await;
@@ -324,6 +332,15 @@ impl Node for TestNode {
 
     async fn all_origins_are_current(&self) -> bool {
         self.world.shared.lock().older.is_empty()
+    }
+
+    async fn require_newest_rules(&self) -> bool {
+        let shared = self.world.shared.lock();
+        shared.older.is_empty() && !shared.has_first_rules_only
+    }
+
+    fn bidder_outbid(&self, _: &StreamName, detail: &dyn Fn() -> Value) {
+        self.world.shared.lock().outbid.push(detail());
     }
 
     fn receipt_seed(&self) -> Option<Vec<u8>> {

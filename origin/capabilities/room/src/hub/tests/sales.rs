@@ -75,7 +75,7 @@ async fn each_bidder_is_told_its_own_standing_behind_relays_and_after_the_hosts_
         ["ann", "bob", "clerk"].map(|who| listen(&world, RELAY + 1, who));
     assert_eq!(
         of_kind(&heard(&mut ann).await, "standing", STANDING),
-        json!([["1", false, 300, false]])
+        json!([["1", false, 305, false]])
     );
     assert_eq!(of_kind(&heard(&mut bob).await, "standing", STANDING), json!([]));
     heard(&mut cleo).await;
@@ -83,7 +83,7 @@ async fn each_bidder_is_told_its_own_standing_behind_relays_and_after_the_hosts_
     on_lot(&world, "1", LotCommand::Open).await;
     assert_eq!(
         of_kind(&heard(&mut ann).await, "standing", STANDING),
-        json!([["1", true, 300, false]])
+        json!([["1", true, 305, false]])
     );
     send(&world, 2, "bob", ("max-bid", "2", 200)).await;
     assert_eq!(of_kind(&heard(&mut cleo).await, "book", &["lot"]), json!([["2"]]));
@@ -93,7 +93,7 @@ async fn each_bidder_is_told_its_own_standing_behind_relays_and_after_the_hosts_
     let last = |messages, kind, members| {
         of_kind(messages, kind, members).as_array().unwrap().last().cloned()
     };
-    assert_eq!(last(&to_ann, "standing", STANDING), Some(json!(["1", false, 300, false])));
+    assert_eq!(last(&to_ann, "standing", STANDING), Some(json!(["1", false, 305, false])));
     assert!(
         of_kind(&to_bob, "standing", STANDING)
             .as_array()

@@ -21,7 +21,7 @@ async fn begin_next(world: &World) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn listeners_get_nothing_of_an_earlier_sale_and_those_who_stay_are_registered_again() {
+async fn listeners_get_only_their_purchases_of_an_earlier_sale_and_those_who_stay_are_registered_again() {
     let world = begin(vec![listing("1")]).await;
     let identity = Identity { name: Some("Cy".into()), ..Identity::default() };
     let mut cy =
@@ -45,7 +45,7 @@ async fn listeners_get_nothing_of_an_earlier_sale_and_those_who_stay_are_registe
         }
         let introduction = heard(&mut listen(&world, RELAY + 1, "ann")).await;
         let kinds: Vec<_> = introduction.iter().map(|message| &message["kind"]).collect();
-        assert_eq!(kinds, ["sale", "synced"]);
+        assert_eq!(kinds, ["sale", "synced", "purchase"]);
     }
 }
 

@@ -27,6 +27,7 @@ fn hex(bytes: &[u8]) -> String {
 impl Script {
     pub(super) async fn start() -> Self {
         let world = World::start(1).await;
+        world.shared.lock().has_first_rules_only = true;
         world.launch(RELAY, &[]);
         let listeners = vec![listen(&world, RELAY, "ann")];
         let mut script =
