@@ -29,6 +29,8 @@ impl<K: Hash + Eq> RateLimit<K> {
             }
         }
         let full_at = self.0.entry(key).or_default();
+        // It lies further ahead only if the clock was set back.
+        *full_at = (*full_at).min(now.saturating_add(BURST_SECONDS * 1_000_000));
         let next = (*full_at).max(now).saturating_add(cost);
         let is_allowed = next - now <= BURST_SECONDS * 1_000_000;
         if is_allowed {
@@ -47,5 +49,12 @@ mod tests {
         let mut limit = RateLimit::default();
         let mut sent = |key, now| (0..1_000).filter(|_| limit.take(key, 5, now)).count();
         assert_eq!([sent("a", 0), sent("a", 1_000), sent("b", 1_000)], [50, 5, 50]);
+    }
+
+    #[test]
+    fn a_clock_that_is_set_back_locks_nobody_out() {
+        let mut limit = RateLimit::default();
+        let mut sent = |now| (0..1_000).filter(|_| limit.take("a", 5, now)).count();
+        assert_eq!([sent(7_200_000), sent(0), sent(1_000)], [50, 0, 5]);
     }
 }

@@ -100,8 +100,9 @@ impl Conversation {
         if interval_ms == 0 || author.is_moderator {
             return Ok(());
         }
-        let allowed_at =
-            self.posted_at.get(&author.key).map_or(0, |at| at.saturating_add(interval_ms));
+        // A post lies in the future if the clock was set back.
+        let recent = self.posted_at.get(&author.key).filter(|at| at.abs_diff(now) < interval_ms);
+        let allowed_at = recent.map_or(0, |at| at.saturating_add(interval_ms));
         if now < allowed_at {
             let seconds = (allowed_at - now).div_ceil(1_000);
             return Err(Denial::SlowMode { seconds });

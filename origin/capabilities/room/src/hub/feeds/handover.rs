@@ -30,7 +30,7 @@ const FETCHES_MAX: usize = 8;
 const ANSWERS_MAX: usize = 32;
 /// How long a host accepts no posts once another has asked for its room. By then it has learnt of
 /// the change itself.
-const YIELD_MS: u64 = 1_000;
+pub(super) const YIELD_MS: u64 = 1_000;
 /// Stands for the position of an older origin, which does not tell it.
 const UNTOLD: Position = Position { run: u64::MAX, number: 0 };
 

@@ -152,7 +152,10 @@ impl Hosting {
             self.rooms.note_counts(&room.name);
         }
         self.rooms.change(room, |state| {
-            if !state.is_hosted_here() || now < state.yields_until {
+            // More is left only if the clock was set back.
+            let yield_left = state.yields_until.saturating_sub(now);
+            let is_yielding = (1..=2 * super::handover::YIELD_MS).contains(&yield_left);
+            if !state.is_hosted_here() || is_yielding {
                 return Err(moving());
             }
             self.host_here(&room.name, state);
