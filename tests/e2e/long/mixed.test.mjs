@@ -4,7 +4,9 @@ import { test } from 'node:test';
 import { publishRtmp } from '../lib/encoders.mjs';
 import { post, publishCamera, segmentWith } from '../lib/match.mjs';
 import { BINARY, startNode } from '../lib/node.mjs';
+import { Caller, SECRET } from '../lib/sale-api.mjs';
 import { download } from '../lib/services.mjs';
+import { until } from '../lib/wait.mjs';
 
 const STREAM = 'match/main';
 const ENCRYPTED = { HEADWATER_DRM: '[{streams="cenc/*",scheme="cenc"},{streams="cbcs/*"}]' };
@@ -49,3 +51,20 @@ for (const mix of MIXES) {
     }
   });
 }
+
+test('an old relay takes bids in a sale with the new rules, and passes on a pause and its reason', async (t) => {
+  const { origin, relay } = await startPair(t, MIXES[0], { HEADWATER_AUTH__KEYS: `[{secret="${SECRET}"}]` });
+  const clerk = new Caller(origin.url, STREAM, { play: STREAM, sub: 'cleo', room: 'clerk' });
+  const bidder = new Caller(relay.url, STREAM, { play: STREAM, sub: 'ann', paddle: 7, room: 'bid' });
+  await clerk.must('PUT', 'sale', { currency: 'EUR', online_fee: 3 });
+  await clerk.must('POST', 'lots', 'Lot,Title,Start\n1,Clock,100\n');
+  await clerk.must('POST', 'lots/1/open');
+  const heard = await bidder.listen();
+  t.after(() => heard.stop());
+  await clerk.must('PUT', 'notice', { paused: true });
+  await until('the bidder hears of the pause', () => heard.messages().some(({ paused }) => paused));
+  const maximum = { kind: 'max-bid', lot: '1', amount: 25_500 };
+  assert.equal((await bidder.send(maximum)).reason, 'paused');
+  await clerk.must('DELETE', 'notice');
+  assert.equal((await bidder.send(maximum)).amount, 25_500);
+});

@@ -181,6 +181,8 @@ test('the new leader hands over to an old origin, which a new relay follows', as
   await handOverTo(origins.find(({ release }) => release === 'old'));
   await relay.restart('new');
   await bidsGoOn();
+  const clerk = relay.caller(SALE.room, { sub: 'cleo', room: 'clerk' });
+  assert.equal((await clerk.api('PUT', 'notice', { text: 'Too early' })).json.reason, 'too-old');
 });
 
 test('when the leader dies, an old and a new origin elect one of them', async () => {
@@ -191,7 +193,7 @@ test('when the leader dies, an old and a new origin elect one of them', async ()
   await leader.start('new');
 });
 
-test('after the last origin, the sale goes on, and every bid is in the logs', async () => {
+test('after the last origin, the sale goes on to its end, and every bid is in the logs', async () => {
   await origins.find(({ release }) => release === 'old').restart('new');
   await bidsGoOn();
   biddingEnds.abort();
@@ -200,9 +202,21 @@ test('after the last origin, the sale goes on, and every bid is in the logs', as
   const clerk = relay.caller(SALE.room, { sub: 'cleo', room: 'clerk' });
   const sold = await clerk.hammer(SALE.lot);
   assert.equal(sold.accepted, true);
+  assert.equal((await clerk.must('GET', 'sale')).rules, 1, 'the open lot has kept its rules');
   await clerk.must('POST', 'lots/2/open');
+  assert.equal((await clerk.must('GET', 'sale')).rules, 2);
   const { leader, price } = await clerk.must('GET', 'lots/2');
   assert.deepEqual({ leader, price }, { leader: '27', price: 20_000 }, 'the old maximums bid');
+  await clerk.hammer('2');
+  for (const lot of ['3', '4']) {
+    await clerk.must('POST', `lots/${lot}/open`);
+    await clerk.hammer(lot);
+  }
+  const results = await clerk.must('GET', 'results.csv');
+  assert.match(results, /^2,.*,sold,27,/m);
+  await clerk.must('POST', 'sale/next');
+  const withoutClips = (csv) => csv.replaceAll(/http:[^,]*/g, '');
+  assert.equal(withoutClips(await clerk.must('GET', 'results.csv?sale=2')), withoutClips(results));
   assert.match(verify(await clerk.must('GET', 'log?private=1')), /follows the rules/);
 
   const keys = (await clerk.request('GET', '/rooms/-/keys')).json;

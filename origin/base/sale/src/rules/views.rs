@@ -215,8 +215,6 @@ pub struct Outbid {
     sale: u32,
     lot: String,
     paddle: String,
-    /// The `sub` of the bidder's token.
-    customer: Option<String>,
     price: u64,
     minimum: u64,
     currency: String,
@@ -226,8 +224,7 @@ impl Outbid {
     /// The length of its texts.
     #[must_use]
     pub fn text_bytes(&self) -> usize {
-        let customer = self.customer.as_ref().map_or(0, String::len);
-        self.lot.len() + self.paddle.len() + customer + self.currency.len()
+        self.lot.len() + self.paddle.len() + self.currency.len()
     }
 }
 
@@ -416,7 +413,6 @@ impl Sale {
             sale: self.number(),
             lot: name.to_owned(),
             paddle: paddle.to_owned(),
-            customer: self.customer_of(paddle),
             price: leading.amount,
             minimum: lot.bidding.minimum(lot.prices(&self.terms)),
             currency: self.terms.currency.clone(),

@@ -166,3 +166,21 @@ async fn listeners_get_no_bid_from_a_damaged_file_and_still_get_the_lot() {
     pass(1.0).await;
     assert_eq!(heard(&mut listener), ["lot", "synced"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn neither_slow_mode_nor_a_handover_outlasts_a_clock_that_is_set_back() {
+    let world = World::start(2).await;
+    let slow_mode = Action::SlowMode { interval_ms: 5_000 };
+    world.hub(1).decisions.perform_once(&name(ROOM), None, slow_mode).await.unwrap();
+    assert_eq!(say(&world, 1, ROOM, "a").await["accepted"], true);
+    assert_eq!(say(&world, 1, ROOM, "ab").await["reason"], "too-many");
+    world.set_back.store(600_000, Ordering::Relaxed);
+    assert_eq!(say(&world, 1, ROOM, "abc").await["accepted"], true);
+
+    for (host, text) in [(2, "abcd"), (1, "abcde")] {
+        world.shared.lock().host = Some(host);
+        pass(6.0).await;
+        assert_eq!(say(&world, 1, ROOM, text).await["accepted"], true);
+        world.set_back.fetch_add(600_000, Ordering::Relaxed);
+    }
+}

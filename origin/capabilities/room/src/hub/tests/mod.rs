@@ -12,6 +12,7 @@ mod series;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -78,6 +79,8 @@ struct Shared {
 struct World {
     shared: Arc<Mutex<Shared>>,
     began: Instant,
+    /// How far all clocks have been set back, in milliseconds.
+    set_back: Arc<AtomicU64>,
 }
 
 fn name(room: &str) -> StreamName {
@@ -95,7 +98,8 @@ async fn pass(seconds: f64) {
 
 impl World {
     async fn start(origins: u64) -> Self {
-        let world = Self { shared: Arc::default(), began: Instant::now() };
+        let world =
+            Self { shared: Arc::default(), began: Instant::now(), set_back: Arc::default() };
         (1..=origins).for_each(|id| world.launch(id, &[]));
         pass(0.2).await;
         world
@@ -147,6 +151,7 @@ impl World {
 
     fn now(&self) -> u64 {
         1_800_000_000_000 + self.began.elapsed().as_millis() as u64
+            - self.set_back.load(Ordering::Relaxed)
     }
 
     fn apply(&self, time: u64, batch: &[u8]) -> Vec<u8> {

@@ -21,7 +21,8 @@ async fn begin_next(world: &World) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn listeners_get_only_their_purchases_of_an_earlier_sale_and_those_who_stay_are_registered_again() {
+async fn listeners_get_only_their_purchases_of_an_earlier_sale_and_those_who_stay_are_registered_again()
+ {
     let world = begin(vec![listing("1")]).await;
     let identity = Identity { name: Some("Cy".into()), ..Identity::default() };
     let mut cy =

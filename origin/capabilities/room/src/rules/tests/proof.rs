@@ -7,7 +7,7 @@ use crate::rules::Choice;
 use crate::signature::Signer;
 use crate::verify::Report;
 
-/// Ann's maximum of 900 beats Bob at 310. Returns its receipt too.
+/// Ann's maximum of 909 beats Bob at 310. Returns its receipt too.
 fn sold() -> (Saleroom, Value) {
     let mut room = Saleroom::empty();
     room.perform("", Action::Ban { subject: "mallory".into(), banned: true }).outcome.unwrap();
@@ -81,7 +81,7 @@ fn a_bidder_learns_that_a_receipt_was_retracted_and_which_of_several_is_wrong() 
     let mut undo = || room.on_lot("1", LotCommand::Retract(room.lot("1")["bid"].as_u64().unwrap()));
     let retraction = undo().and_then(|_| undo()).unwrap();
     let found = audit(&room.log, Some(&receipt)).unwrap().receipts.remove(0);
-    assert_eq!(found.content.unwrap(), r#"a maximum of 900 minor units on lot "1" by "ann""#);
+    assert_eq!(found.content.unwrap(), r#"a maximum of 909 minor units on lot "1" by "ann""#);
     assert_eq!(found.retracted, Some((retraction, "Cleo".into())));
     let several = Audit { receipts: vec![receipt, json!({ "hash": "00" })], ..Audit::default() };
     assert!(several.run(room.log.as_bytes()).unwrap_err().to_string().starts_with("receipt 2 "));
