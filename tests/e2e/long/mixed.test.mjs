@@ -60,9 +60,9 @@ test('an old relay takes bids in a sale with the new rules, and passes on a paus
   await clerk.must('POST', 'lots', 'Lot,Title,Start\n1,Clock,100\n');
   await clerk.must('POST', 'lots/1/open');
   const heard = await bidder.listen();
-  t.after(() => heard.stop());
   await clerk.must('PUT', 'notice', { paused: true });
   await until('the bidder hears of the pause', () => heard.messages().some(({ paused }) => paused));
+  heard.stop();
   const maximum = { kind: 'max-bid', lot: '1', amount: 25_500 };
   assert.equal((await bidder.send(maximum)).reason, 'paused');
   await clerk.must('DELETE', 'notice');

@@ -160,6 +160,11 @@ impl Bidding {
         self.rounds.iter().rev().flat_map(|round| round.bids.iter().rev()).chain(&self.base)
     }
 
+    /// Whether a bid of this paddle stands, or may be among those that are only in the log.
+    pub(super) fn may_have_bid_of(&self, paddle: &str) -> bool {
+        self.base.is_some() || self.history().any(|bid| bid.paddle == paddle)
+    }
+
     pub(super) fn maximum_of(&self, paddle: &str) -> Option<Maximum> {
         self.maximums.get(paddle)?.last().copied()
     }

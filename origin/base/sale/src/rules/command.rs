@@ -207,7 +207,8 @@ pub enum LotCommand {
 
 impl LotCommand {
     /// Whether it ends the bidding, which is unfair while nobody can bid.
-    pub(super) fn needs_a_running_sale(&self) -> bool {
-        matches!(self, Self::Close { .. } | Self::SellBelowReserve { .. } | Self::Countdown(_))
+    pub(super) fn ends_bidding(&self) -> bool {
+        use LotCommand::{Close, Countdown, End, SellBelowReserve};
+        matches!(self, Close { .. } | SellBelowReserve { .. } | Countdown(_) | End)
     }
 }

@@ -202,7 +202,8 @@ impl Sale {
         command: &LotCommand,
         journal: &mut Journal,
     ) -> Result<u64, Refusal> {
-        if command.needs_a_running_sale() && self.lots.get(name).is_some_and(SaleLot::is_open) {
+        let is_open = self.lots.get(name).is_some_and(SaleLot::is_open);
+        if command.ends_bidding() && is_open || *command == LotCommand::Start {
             self.require_running()?;
         }
         let lot = self.lots.get_mut(name).ok_or(Refusal::NotFound)?;

@@ -207,6 +207,9 @@ pub struct Standing {
     pub leading: bool,
     pub max: Option<u64>,
     pub won: bool,
+    /// Neither a bid nor a maximum of the bidder stands any more, so it has not been outbid.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    retracted: bool,
 }
 
 /// Tells the house that another bidder leads. Amounts are for one unit.
@@ -321,7 +324,8 @@ impl SaleLot {
         let leading = self.leader() == Some(paddle);
         let max = self.bidding.maximum_of(paddle).map(|maximum| maximum.amount);
         let won = leading && self.outcome.is_some();
-        Standing { sale: self.sale, lot: self.listing.lot.clone(), leading, max, won }
+        let retracted = max.is_none() && !self.bidding.may_have_bid_of(paddle);
+        Standing { sale: self.sale, lot: self.listing.lot.clone(), leading, max, won, retracted }
     }
 }
 

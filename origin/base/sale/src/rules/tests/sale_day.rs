@@ -171,6 +171,7 @@ fn only_the_bidder_cancels_a_maximum_and_only_on_a_waiting_lot() {
     assert_eq!(room.run(cancel("2", "another")), Err("not-allowed"));
     room.run(cancel("2", "ann@house")).unwrap();
     assert_eq!(room.run(cancel("2", "ann@house")), Err("not-found"));
+    assert_eq!(json!(room.sale.standings_of("ann")).as_array().unwrap()[1]["retracted"], true);
     assert!(!room.public_log().lines().last().unwrap().contains("ann"));
     room.replayed();
 }
@@ -254,7 +255,8 @@ fn a_countdown_starts_again_with_a_bid_a_retraction_and_an_outage() {
 
 #[test]
 fn a_pause_takes_no_time_from_the_bidders() {
-    let lots = vec![timed("1", 20_000), timed("2", 400_000), timed("3", 900_000), listing("4")];
+    let by_hand = Listing { opens_at: None, ..timed("4", 130_000) };
+    let lots = vec![timed("1", 20_000), timed("2", 400_000), timed("3", 900_000), by_hand];
     let room = &mut Saleroom::newest(terms(), lots);
     room.advance_to(10_000, None);
     room.run(pause(true)).unwrap();
@@ -262,9 +264,10 @@ fn a_pause_takes_no_time_from_the_bidders() {
     assert_eq!(room.bid("1", "ann", Online, 100), Err("paused"));
     assert_eq!(room.bid("1", "ann", Max, 100), Err("paused"));
     assert_eq!(room.hammer("1"), Err("paused"));
+    assert_eq!(room.on_lot("1", End), Err("paused"));
     room.bid("4", "ann", Max, 100).unwrap();
     room.run(pause(false)).unwrap();
-    assert_eq!(room.ends(&["1", "2", "3"]), [140_000, 520_000, 900_000]);
+    assert_eq!(room.ends(&["1", "2", "3", "4"]), [140_000, 520_000, 900_000, 250_000]);
     room.bid("1", "ann", Online, 100).unwrap();
     room.replayed();
 }
