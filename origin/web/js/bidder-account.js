@@ -1,7 +1,9 @@
 // "My bids": the lots that a bidder has won, those still in play, and the receipts.
 import { formatAmount } from './amounts.js';
 import { PAGE_SIZE, bidderRow } from './bidder-catalogue.js';
+import { billOf } from './cost-text.js';
 import { offerFile, saveFile } from './download.js';
+import { costOfSold, sumOf } from './lot-cost.js';
 import { LotList } from './lot-list.js';
 import { dateText } from './lot-text.js';
 import { onClickOf, patch } from './patch.js';
@@ -23,14 +25,8 @@ const jsonFile = (value) => new Blob([`${JSON.stringify(value, null, 2)}\n`], { 
  * @param {Sale} terms
  */
 function showTotals(won, terms) {
-  const hammer = won.reduce((sum, { price }) => sum + price, 0);
-  const premium = won.reduce((sum, lot) => sum + (lot.premium ?? 0), 0);
   find('#totals').hidden = won.length === 0;
-  showStats(find('#totals'), [
-    ['Hammer', formatAmount(hammer, terms)],
-    ['Buyer’s premium', formatAmount(premium, terms)],
-    ['Total', formatAmount(hammer + premium, terms)],
-  ]);
+  showStats(find('#totals'), billOf(sumOf(won.map(costOfSold)), terms));
 }
 
 /**
@@ -38,8 +34,10 @@ function showTotals(won, terms) {
  * @param {Sale} terms
  */
 function receiptRow(receipt, terms) {
-  const { lot, amount, time, hash, seq } = receipt;
-  const what = element('span', {}, `Lot ${lot}: ${formatAmount(amount, terms)}`);
+  const { amount, time, hash, seq } = receipt;
+  const lot = receipt.lot ?? receipt.private?.lot;
+  const deed = amount ? formatAmount(amount, terms) : 'maximum cancelled';
+  const what = element('span', {}, `Lot ${lot}: ${deed}`);
   what.append(element('small', {}, `No. ${seq} · ${dateText(time)}`));
   const attributes = { type: 'button', class: 'small', 'data-receipt': hash, 'aria-label': `Save receipt ${seq}` };
   return element('li', { 'data-id': hash }, what, element('button', attributes, 'Save'));
@@ -61,14 +59,14 @@ export function showAccount(room, sale, bids, stream) {
   const row = (lot) => bidderRow(lot, room, /** @type {Sale} */ (sale.terms), bids);
   const interests = new LotList(find('#interests'), {
     pageSize: PAGE_SIZE,
-    lots: () => lotsIn('leading', 'outbid', 'waiting'),
+    lots: () => lotsIn('leading', 'outbid', 'replaced', 'retracted', 'waiting'),
     row,
     whenEmpty: () => 'None on the lots to come.',
   });
 
   sale.watch(() => {
     const { terms } = sale;
-    const outbid = lotsIn('outbid').length;
+    const outbid = lotsIn('outbid', 'replaced').length;
     find('#outbid-count').hidden = outbid === 0;
     setText('#outbid-count', `${outbid} outbid`);
     if (!terms || find('#account').hidden) return;

@@ -5,6 +5,7 @@ import { sentence } from './room-requests.js';
 
 /** @import { Room } from '../sdk/headwater.js' */
 /** @import { Lot, Receipt, Standing } from '../sdk/types.js' */
+/** @import { SaleState } from './sale-state.js' */
 
 /** Time for a new connection to repeat the bidder's standings. Those that it does not repeat are dropped. */
 const STANDINGS_DUE_MS = 5000;
@@ -13,9 +14,16 @@ const STANDINGS_DUE_MS = 5000;
 const REFUSALS = {
   closed: 'Too late: the lot is closed.',
   'not-open': 'The lot is not open yet.',
+  paused: 'The sale is paused. Bid again when it goes on.',
   'already-leading': 'Your bid already leads.',
   'over-limit': 'That would exceed your bidding limit. The auction house can raise it.',
   'too-many': 'Too many bids at once. Try again in a moment.',
+};
+
+const CANCEL_REFUSALS = {
+  ...REFUSALS,
+  conflict: 'Too late: the lot is open, so your maximum stands.',
+  'not-found': 'You have no maximum on this lot.',
 };
 
 export class Bids {
@@ -25,8 +33,11 @@ export class Bids {
   isPaddleTaken = false;
   /** @type {Map<string, Standing>} */
   #standings = new Map();
-  /** Lots on which the clerk has taken back this bidder's last bid. */
-  #retracted = new Set();
+  /**
+   * Lots on which the clerk has taken back this bidder's last bid, with its amount.
+   * @type {Map<string, number>}
+   */
+  #retracted = new Map();
   /** The number of the sale to which `#retracted` and `isPaddleTaken` belong. */
   #sale = 0;
   #expiry = 0;
@@ -36,19 +47,28 @@ export class Bids {
   /**
    * @param {Room} room
    * @param {string} stream
-   * @param {() => void} onChange
+   * @param {SaleState} state
    */
-  constructor(room, stream, onChange) {
+  constructor(room, stream, state) {
+    const onChange = () => state.repaint();
     this.#room = room;
     this.#onChange = onChange;
     on(room, 'standing', (message) => {
-      this.#standings.set(message.lot, /** @type {any} */ (message));
+      // Without a maximum, a bidder has no part in a waiting lot, and so cannot be outbid on it later.
+      const hasLeft = message.max === null && state.lot(message.lot)?.state === 'waiting';
+      if (hasLeft) this.#standings.delete(message.lot);
+      else this.#standings.set(message.lot, /** @type {any} */ (message));
       onChange();
     });
     on(room, 'retraction', ({ lot, bids }) => {
       const last = this.receipts?.all.findLast((receipt) => receipt.lot === lot);
-      if (last && bids.includes(last.seq)) this.#retracted.add(lot);
+      if (last && bids.includes(last.seq)) this.#retracted.set(lot, last.amount);
       onChange();
+    });
+    on(room, 'lot', (lot) => {
+      if (lot.state !== 'waiting') return;
+      this.#retracted.delete(lot.lot);
+      if (this.#standings.get(lot.lot)?.max === null) this.#standings.delete(lot.lot);
     });
     on(room, 'sale', ({ sale }) => {
       if (this.#sale && sale !== this.#sale) {
@@ -94,14 +114,17 @@ export class Bids {
   /**
    * Who leads is read from the lot, so that it never disagrees with the price beside it.
    * @param {Lot} lot
-   * @returns {'won' | 'lost' | 'leading' | 'retracted' | 'outbid' | 'waiting' | null}
+   * @returns {'won' | 'lost' | 'leading' | 'retracted' | 'replaced' | 'outbid' | 'waiting' | null}
    */
   positionIn(lot) {
     if (this.isPaddleTaken) return null;
     if (lot.leader !== null && lot.leader === this.#room.client.subject) {
       return lot.state === 'closed' ? 'won' : 'leading';
     }
-    if (lot.state === 'open' && this.#retracted.has(lot.lot)) return 'retracted';
+    if (lot.state === 'open' && this.#retracted.has(lot.lot)) {
+      const isInRoom = lot.source === 'floor' || lot.source === 'phone';
+      return isInRoom && lot.price === this.#retracted.get(lot.lot) ? 'replaced' : 'retracted';
+    }
     if (!this.#standingIn(lot)) return null;
     if (lot.state === 'closed') return 'lost';
     if (lot.state === 'open' && lot.leader !== null) return 'outbid';
@@ -123,7 +146,16 @@ export class Bids {
    * @param {number} amount
    */
   leaveMax(lot, amount) {
-    return this.#keep(this.#room.maxBid(lot, amount), REFUSALS);
+    const wording = { ...REFUSALS, 'too-low': 'The bidding has moved on: enter a higher maximum.' };
+    return this.#keep(this.#room.maxBid(lot, amount), wording);
+  }
+
+  /**
+   * Throws a refusal, worded for the bidder.
+   * @param {string} lot
+   */
+  cancelMax(lot) {
+    return this.#keep(this.#room.cancelMax(lot), CANCEL_REFUSALS);
   }
 
   /**

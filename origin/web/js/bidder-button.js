@@ -29,7 +29,7 @@ export class BidButton {
         if (isRead) {
           this.#bid(offer);
         } else {
-          showNote(this.#note, 'The amount has just changed, so you have not bid. Check it and press again.', 'warn');
+          showNote(this.#note, 'The page has just changed, so you have not bid. Check it and press again.', 'warn');
         }
       },
     );
@@ -38,11 +38,12 @@ export class BidButton {
   /**
    * @param {string} label
    * @param {Offer | null} offer null while there is nothing to bid
+   * @param {unknown} above what is shown above the button, and moves it under the finger when it changes
    */
-  show(label, offer) {
+  show(label, offer, above) {
     this.#label = label;
     this.#offer = offer;
-    this.#reading.show(JSON.stringify(offer));
+    this.#reading.show(JSON.stringify([offer, above]));
     this.#paint();
   }
 

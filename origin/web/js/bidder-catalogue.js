@@ -1,7 +1,8 @@
 // The catalogue on the bidder's page.
 import { formatAmount } from './amounts.js';
 import { LotList } from './lot-list.js';
-import { OUTCOMES, joined, rangeText, scheduleText } from './lot-text.js';
+import { OUTCOMES, joined, publicPrice, rangeText, scheduleText } from './lot-text.js';
+import { withUnit } from './lot-units.js';
 import { lotRow, mark } from './lot-view.js';
 import { find } from './ui.js';
 
@@ -17,10 +18,10 @@ export const PAGE_SIZE = 20;
  * @param {Sale} terms
  */
 function detailText(lot, terms) {
-  const price = formatAmount(lot.price, terms);
+  const price = withUnit(formatAmount(publicPrice(lot), terms), lot);
   if (lot.outcome) return lot.outcome === 'sold' ? `Sold for ${price}` : OUTCOMES[lot.outcome];
   if (lot.state === 'open') return joined(`Open at ${price}`, scheduleText(lot));
-  return joined(rangeText(lot, terms) || `Starts at ${price}`, scheduleText(lot));
+  return joined(withUnit(rangeText(lot, terms), lot) || `Starts at ${price}`, scheduleText(lot));
 }
 
 /**
@@ -36,7 +37,7 @@ export function bidderRow(lot, room, terms, bids) {
   const marks = [];
   if (position === 'won') marks.push(mark('Won', 'good'));
   if (position === 'leading') marks.push(mark('Leading', 'good'));
-  if (position === 'outbid') marks.push(mark('Outbid', 'bad'));
+  if (position === 'outbid' || position === 'replaced') marks.push(mark('Outbid', 'bad'));
   if (max !== null && lot.state !== 'closed') marks.push(mark(`Max ${formatAmount(max, terms)}`));
   return lotRow(lot, room, detailText(lot, terms), ...marks);
 }

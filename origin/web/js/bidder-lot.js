@@ -1,9 +1,11 @@
 // The lot on the bidder's page: its price, where the bidder stands, and the button.
 import { formatAmount } from './amounts.js';
 import { BidButton } from './bidder-button.js';
-import { premiumOn } from './lot-cost.js';
-import { OUTCOMES, counted, joined, leaderText } from './lot-text.js';
-import { LotHeading } from './lot-view.js';
+import { sumText } from './cost-text.js';
+import { costAt, costOfSold } from './lot-cost.js';
+import { OUTCOMES, counted, joined, leaderText, publicPrice, stepText } from './lot-text.js';
+import { wholeText, withUnit } from './lot-units.js';
+import { LotHeading, photosOf } from './lot-view.js';
 import { find, setText, showNote } from './ui.js';
 
 /** @import { Room } from '../sdk/headwater.js' */
@@ -11,10 +13,12 @@ import { find, setText, showNote } from './ui.js';
 /** @import { Bids } from './bidder-bids.js' */
 /** @import { SaleState } from './sale-state.js' */
 
+/** @typedef {ReturnType<Bids['positionIn']>} Position */
+
 /**
  * The two lines beside the price.
  * @param {Lot} lot
- * @param {ReturnType<Bids['positionIn']>} position
+ * @param {Position} position
  */
 function standingLines(lot, position) {
   if (position === 'won') return ['You won this lot', 'Hammer price'];
@@ -22,6 +26,7 @@ function standingLines(lot, position) {
   const reserve = lot.reserve_met ? '' : 'Reserve not met';
   if (position === 'leading') return ['You are leading', reserve || counted(lot.bids, 'bid')];
   if (position === 'retracted') return ['Bid taken back', 'by the auctioneer'];
+  if (position === 'replaced') return ['The room has this bid', 'Bid again to lead'];
   if (lot.leader === null) return ['Starting price', lot.state === 'open' ? 'No bids yet' : ''];
   return [position === 'outbid' ? 'You are outbid' : 'Current bid', reserve || leaderText(lot)];
 }
@@ -31,23 +36,60 @@ function standingLines(lot, position) {
  * @param {Lot} lot
  * @param {Room} room
  * @param {Bids} bids
+ * @param {boolean} isPaused
  */
-function obstacle(lot, room, bids) {
+function obstacle(lot, room, bids, isPaused) {
   if (room.state === 'failed') return 'Not connected';
   if (bids.isPaddleTaken) return 'This paddle is another bidder’s: ask the house';
   if (!bids.mayBid) return 'Register with the house to bid';
   if (lot.state !== 'open') return lot.state === 'waiting' ? 'Not open yet' : 'Bidding has closed';
+  if (isPaused) return 'The sale is paused';
   return bids.positionIn(lot) === 'leading' && lot.reserve_met ? 'Yours is the highest bid' : '';
 }
 
 /**
- * @param {number} hammer
+ * What the bidder pays for the bid on the button, or else for their own; null if there is neither.
+ * @param {Lot} lot
  * @param {Sale} terms
- * @param {number | null} fixed the premium of a sold lot
+ * @param {Position} position
+ * @param {number | undefined} offered
  */
-function costText(hammer, terms, fixed) {
-  const premium = fixed ?? premiumOn(hammer, terms);
-  return premium > 0 ? `${formatAmount(hammer + premium, terms)} with the buyer’s premium` : '';
+function costOf(lot, terms, position, offered) {
+  if (position === 'won') return { cost: costOfSold(lot), label: 'You pay' };
+  if (offered !== undefined) return { cost: costAt(offered, lot, terms, true), label: 'With this bid you pay' };
+  if (position !== 'leading') return null;
+  // A maximum may be a commission bid, which pays no online fee.
+  const label = lot.source === 'max' && terms.online_fee ? 'At this price you pay at most' : 'At this price you pay';
+  const isInternet = lot.source === 'online' || lot.source === 'max';
+  return { cost: costAt(lot.price, lot, terms, isInternet), label };
+}
+
+/**
+ * @param {ReturnType<typeof costOf>} owed
+ * @param {Lot} lot
+ * @param {Sale} terms
+ */
+function showCost(owed, lot, terms) {
+  const sum = owed ? sumText(owed.cost, lot, terms) : '';
+  setText('#cost-total', owed && sum ? `${owed.label} ${formatAmount(owed.cost.total, terms)}` : '');
+  setText('#cost-sum', sum);
+}
+
+/**
+ * @param {Lot} lot
+ * @param {Sale} terms
+ * @param {Position} position
+ * @param {boolean} isConnected
+ */
+function showBidding(lot, terms, position, isConnected) {
+  const [standing, detail] = isConnected ? standingLines(lot, position) : ['Not connected', 'Last known price'];
+  const warning = lot.warning && lot.state === 'open' ? 'Fair warning' : '';
+  const hasPrice = !lot.outcome || lot.outcome === 'sold';
+  find('#bidding').dataset.position = position ?? '';
+  setText('#standing', standing);
+  setText('#standing-detail', joined(warning, detail, stepText(lot, terms)));
+  setText('#price', hasPrice ? formatAmount(publicPrice(lot), terms) : '');
+  setText('#whole', hasPrice ? wholeText(lot, terms, publicPrice(lot)) : '');
 }
 
 /**
@@ -66,7 +108,7 @@ export function showLot(room, sale, bids) {
   sale.watch(() => {
     const { terms, featured } = sale;
     const lot = sale.lot(chosen) ?? featured;
-    heading.show(lot, terms);
+    heading.show(lot, terms, sale.isPaused);
     if (!lot || !terms) return;
     if (`${lot.sale} ${lot.lot}` !== lastShown) showNote(find('#bid-note'), '');
     lastShown = `${lot.sale} ${lot.lot}`;
@@ -74,20 +116,20 @@ export function showLot(room, sale, bids) {
     // Without a connection, the page cannot know who leads.
     const isCurrent = room.state === 'open';
     const position = isCurrent ? bids.positionIn(lot) : null;
-    const [standing, detail] = isCurrent ? standingLines(lot, position) : ['Not connected', 'Last known price'];
-    find('#bidding').dataset.position = position ?? '';
-    setText('#standing', standing);
-    setText('#standing-detail', lot.warning && lot.state === 'open' ? joined('Fair warning', detail) : detail);
-    setText('#price', lot.outcome && lot.outcome !== 'sold' ? '' : formatAmount(lot.price, terms));
+    showBidding(lot, terms, position, isCurrent);
 
-    const reason = obstacle(lot, room, bids);
+    const reason = obstacle(lot, room, bids, sale.isPaused);
     const offer = reason ? null : { lot: lot.lot, amount: lot.minimum };
-    button.show(reason || `Bid ${formatAmount(lot.minimum, terms)}`, offer);
-    const owed = position === 'leading' || position === 'won' ? lot.price : 0;
-    setText('#cost', costText(offer?.amount ?? owed, terms, position === 'won' ? lot.premium : null));
+    button.show(reason || withUnit(`Bid ${formatAmount(lot.minimum, terms)}`, lot), offer, sale.notice);
+    showCost(costOf(lot, terms, position, offer?.amount), lot, terms);
+
+    const photos = photosOf(lot).length;
+    find('#photo').dataset.lot = lot.lot;
+    find('#photo').dataset.count = photos > 1 ? counted(photos, 'photo') : '';
 
     const max = bids.maxOf(lot);
-    const invitation = max === null ? 'Details and maximum bid' : `Your maximum: ${formatAmount(max, terms)}`;
+    const own = max === null ? '' : withUnit(`Your maximum: ${formatAmount(max, terms)}`, lot);
+    const invitation = own || 'Details and maximum bid';
     setText('#details', bids.mayBid && lot.state !== 'closed' ? invitation : 'Details');
     find('#details').dataset.lot = lot.lot;
     find('#follow').hidden = lot === featured;

@@ -1,10 +1,11 @@
-// The sheet with a lot's details, in which a bidder leaves a maximum.
-import { fieldAmount, formatAmount, parseAmount, roundDown, stepAbove } from './amounts.js';
-import { OUTCOMES, estimateText, joined, scheduleText } from './lot-text.js';
-import { photoOf } from './lot-view.js';
-import { onClickOf, patch } from './patch.js';
-import { sentenceOf } from './room-requests.js';
-import { find, setText, showNote } from './ui.js';
+// The sheet with a lot's details: its photos, its texts, and the form for a maximum.
+import { formatAmount } from './amounts.js';
+import { Gallery } from './bidder-gallery.js';
+import { MaximumForm } from './bidder-maximum.js';
+import { OUTCOMES, estimateText, joined, publicPrice, scheduleText, stepText } from './lot-text.js';
+import { quantityText, wholeText } from './lot-units.js';
+import { onClickOf } from './patch.js';
+import { find, setText } from './ui.js';
 
 /** @import { Room } from '../sdk/headwater.js' */
 /** @import { Lot, Sale } from '../sdk/types.js' */
@@ -16,7 +17,8 @@ import { find, setText, showNote } from './ui.js';
  * @param {Sale} terms
  */
 function priceText(lot, terms) {
-  const price = formatAmount(lot.price, terms);
+  const amount = publicPrice(lot);
+  const price = `${formatAmount(amount, terms)} ${wholeText(lot, terms, amount)}`.trim();
   if (lot.outcome) return lot.outcome === 'sold' ? `Sold for ${price}` : OUTCOMES[lot.outcome];
   return lot.leader === null ? `Starts at ${price}` : `Current bid ${price}`;
 }
@@ -30,78 +32,27 @@ function priceText(lot, terms) {
  */
 export function startSheet(room, sale, bids, choose) {
   const dialog = find('#lot-dialog', HTMLDialogElement);
-  const field = find('#max-amount', HTMLInputElement);
-  const form = find('#max-form');
-  const send = find('#max-send');
-  const note = find('#max-note');
+  const condition = find('#condition', HTMLDetailsElement);
+  const gallery = new Gallery(room);
+  const form = new MaximumForm(sale, bids);
   let name = '';
-  let isSending = false;
-  /**
-   * The amount on the button.
-   * @type {number | null}
-   */
-  let offered = null;
 
   const paint = () => {
     const lot = sale.lot(name);
     const { terms } = sale;
     if (!dialog.open || !lot || !terms) return;
-    patch(find('#sheet-photo'), photoOf(lot, room));
-    setText('#sheet-number', `Lot ${lot.lot}`);
+    gallery.show(lot);
+    setText('#sheet-number', joined(`Lot ${lot.lot}`, quantityText(lot)));
     setText('#sheet-title', lot.title);
-    setText('#sheet-facts', joined(estimateText(lot, terms), priceText(lot, terms), scheduleText(lot)));
+    setText('#sheet-facts', joined(priceText(lot, terms), stepText(lot, terms), scheduleText(lot)));
+    setText('#sheet-estimate', estimateText(lot, terms));
     setText('#sheet-description', lot.description ?? '');
+    condition.hidden = !lot.condition;
+    setText('#condition-text', lot.condition ?? '');
     find('#choose').hidden = lot.state !== 'open' || find('#details').dataset.lot === name;
-    form.hidden = !bids.mayBid || lot.state === 'closed';
-
-    const typed = parseAmount(field.value, terms);
-    const rounded = typed ? roundDown(typed, terms) : 0;
-    const isSet = rounded === bids.maxOf(lot);
-    offered = rounded > 0 && !isSet ? rounded : null;
-    const wording = isSet ? 'Your maximum is' : 'Leave a maximum of';
-    const label = `${wording} ${formatAmount(rounded, terms)}`;
-    setText('#max-send', rounded > 0 ? label : 'Enter an amount');
-    send.ariaDisabled = String(offered === null || isSending);
+    form.show(lot, terms);
   };
 
-  /**
-   * The lowest step of the table with which a maximum can bid.
-   * @param {Lot} lot
-   * @param {Sale} terms
-   */
-  const lowest = (lot, terms) => stepAbove(lot.minimum - 1, terms);
-
-  /** @param {(amount: number, terms: Sale) => number} move */
-  const step = (move) => {
-    const lot = sale.lot(name);
-    const { terms } = sale;
-    if (!lot || !terms) return;
-    const moved = move(parseAmount(field.value, terms) ?? 0, terms);
-    field.value = fieldAmount(Math.max(moved, lowest(lot, terms)), terms);
-    paint();
-  };
-
-  form.addEventListener('submit', async (event) => {
-    event.preventDefault();
-    const { terms } = sale;
-    if (offered === null || isSending || !terms) return;
-    const sending = bids.leaveMax(name, offered);
-    isSending = true;
-    showNote(note, '');
-    paint();
-    try {
-      const { lot, amount } = await sending;
-      showNote(note, `We will bid up to ${formatAmount(amount, terms)} for you on lot ${lot}.`, 'good');
-    } catch (error) {
-      showNote(note, sentenceOf(error));
-    }
-    isSending = false;
-    paint();
-    note.scrollIntoView({ block: 'nearest' });
-  });
-  field.addEventListener('input', paint);
-  find('#max-up').addEventListener('click', () => step(stepAbove));
-  find('#max-down').addEventListener('click', () => step((amount, terms) => roundDown(amount - 1, terms)));
   find('#choose').addEventListener('click', () => {
     dialog.close();
     choose(name);
@@ -115,8 +66,8 @@ export function startSheet(room, sale, bids, choose) {
     const { terms } = sale;
     if (!lot || !terms) return;
     name = wanted;
-    field.value = fieldAmount(bids.maxOf(lot) ?? lowest(lot, terms), terms);
-    showNote(note, '');
+    form.reset(lot, terms);
+    condition.open = false;
     dialog.showModal();
     paint();
   };

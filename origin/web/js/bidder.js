@@ -4,10 +4,12 @@ import { showAccount } from './bidder-account.js';
 import { Bids } from './bidder-bids.js';
 import { showCatalogue } from './bidder-catalogue.js';
 import { showLot } from './bidder-lot.js';
+import { showPurchases } from './bidder-purchases.js';
 import { startSheet } from './bidder-sheet.js';
 import { offerFile } from './download.js';
 import { onClickOf } from './patch.js';
 import { fetchBody } from './room-requests.js';
+import { showHouse } from './sale-house.js';
 import { joinSale, publicLots } from './sale-page.js';
 import { SaleState } from './sale-state.js';
 import { startTabs } from './tabs.js';
@@ -15,12 +17,14 @@ import { find } from './ui.js';
 
 const { room, stream, fetchAsListener } = joinSale('sale');
 const sale = new SaleState(room, publicLots(fetchAsListener));
-const bids = new Bids(room, stream, () => sale.repaint());
+const bids = new Bids(room, stream, sale);
 
+showHouse(room, sale);
 const choose = showLot(room, sale, bids);
 const openSheet = startSheet(room, sale, bids, choose);
 showCatalogue(room, sale, bids);
 showAccount(room, sale, bids, stream);
+showPurchases(room, sale);
 startTabs(() => sale.repaint());
 onClickOf(find('main'), 'lot', openSheet);
 offerFile('#save-log', `${stream}-log.ndjson`, () => fetchAsListener('log'));

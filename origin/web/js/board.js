@@ -1,9 +1,11 @@
 // The board on the saleroom's screen: the lot, its price, and where the bid is.
 import { formatAmount } from './amounts.js';
 import { keepScreenOn } from './awake.js';
-import { OUTCOMES, joined, leaderText } from './lot-text.js';
+import { OUTCOMES, joined, leaderText, publicPrice, stepText } from './lot-text.js';
+import { wholeText } from './lot-units.js';
 import { LotHeading, photoOf } from './lot-view.js';
 import { patch } from './patch.js';
+import { showHouse } from './sale-house.js';
 import { joinSale, publicLots } from './sale-page.js';
 import { SaleState } from './sale-state.js';
 import { element, find, setText } from './ui.js';
@@ -32,16 +34,19 @@ function nextRow(lot) {
 
 sale.watch(() => {
   const { featured: lot, terms } = sale;
-  heading.show(lot, terms);
+  heading.show(lot, terms, sale.isPaused);
   const coming = [...sale.open, ...sale.waiting].filter((other) => other !== lot);
   patch(find('#next'), coming.slice(0, NEXT_SHOWN).map(nextRow));
   if (!lot || !terms) return;
   const isOpen = lot.state === 'open';
   find('#bidding').dataset.source = isOpen ? (lot.source ?? '') : '';
   setText('#standing', standingText(lot));
-  setText('#price', lot.outcome && lot.outcome !== 'sold' ? '' : formatAmount(lot.price, terms));
+  const hasPrice = !lot.outcome || lot.outcome === 'sold';
+  setText('#price', hasPrice ? formatAmount(publicPrice(lot), terms) : '');
+  setText('#whole', hasPrice ? wholeText(lot, terms, publicPrice(lot)) : '');
   find('#price').style.setProperty('--length', String(find('#price').textContent.length));
-  const hasOwnAsk = isOpen && (lot.leader !== null || lot.minimum !== lot.price);
-  setText('#ask', hasOwnAsk ? `Next bid ${formatAmount(lot.minimum, terms)}` : '');
+  const ask = isOpen && lot.leader !== null ? `Next bid ${formatAmount(lot.minimum, terms)}` : '';
+  setText('#ask', joined(ask, stepText(lot, terms)));
 });
+showHouse(room, sale);
 keepScreenOn(true);

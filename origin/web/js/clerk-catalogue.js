@@ -1,5 +1,5 @@
 // The table of all lots, with their reserves and strongest maximums.
-import { perUnitText } from './clerk-units.js';
+import { perUnitText } from './lot-units.js';
 import { LotList } from './lot-list.js';
 import { OUTCOMES, rangeText, scheduleText } from './lot-text.js';
 import { amountCell, cell, figureCell, lotTableRow } from './table.js';

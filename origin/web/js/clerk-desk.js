@@ -1,7 +1,7 @@
 // The lot in front of the clerk, and the record of what the console showed when a key was pressed.
 import { formatAmount } from './amounts.js';
 import { KeyGuard, READING_MS } from './clerk-guard.js';
-import { wholeText } from './clerk-units.js';
+import { wholeText } from './lot-units.js';
 import { OUTCOMES, SOURCES, UNNAMED, bidderText, joined, leaderText } from './lot-text.js';
 import { LotHeading } from './lot-view.js';
 import { find, setText, timerText } from './ui.js';
@@ -110,7 +110,7 @@ export class Desk {
   #show() {
     const { lot } = this;
     const { terms } = this.#book.sale;
-    this.#heading.show(lot, terms);
+    this.#heading.show(lot, terms, this.#book.sale.isPaused);
     this.#shown = lot && terms ? { lot, terms } : null;
     this.#tellGuard(lot);
     if (!lot || !terms) return;

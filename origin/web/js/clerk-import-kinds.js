@@ -1,6 +1,6 @@
 // The three kinds of file that a clerk imports, and how their rows are previewed.
 import { formatAmount } from './amounts.js';
-import { perUnitText } from './clerk-units.js';
+import { perUnitText } from './lot-units.js';
 import { dateText, joined, rangeText } from './lot-text.js';
 
 /** @import { Sale } from '../sdk/types.js' */

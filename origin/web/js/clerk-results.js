@@ -1,7 +1,7 @@
 // The results of a sale: its totals, each closed lot, and the files.
 import { withQuery } from '../sdk/request.js';
 import { formatAmount } from './amounts.js';
-import { perUnitText } from './clerk-units.js';
+import { perUnitText } from './lot-units.js';
 import { offerFile } from './download.js';
 import { costOfSold, sumOf } from './lot-cost.js';
 import { LotList } from './lot-list.js';

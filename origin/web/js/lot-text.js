@@ -1,5 +1,6 @@
 // How the pages of a sale word a lot: its estimate, its bidder and its state.
 import { formatAmount } from './amounts.js';
+import { withUnit } from './lot-units.js';
 import { nameOf } from './room-page.js';
 import { timerText } from './ui.js';
 
@@ -70,14 +71,29 @@ export function rangeText({ estimate_low: low, estimate_high: high }, terms) {
  */
 export function estimateText(lot, terms) {
   const range = rangeText(lot, terms);
-  return range && `Estimate ${range}`;
+  return range && `Estimate ${withUnit(range, lot)}`;
 }
+
+/**
+ * The leading bid; before the first one the amount that is asked, which the clerk may have changed from the start.
+ * @param {Lot} lot
+ */
+export const publicPrice = ({ leader, minimum, price }) => (leader === null ? minimum : price);
+
+/**
+ * `Steps of €25`; empty unless the clerk has set a step.
+ * @param {Lot} lot
+ * @param {Sale} terms
+ */
+export const stepText = ({ step, state }, terms) =>
+  step && state !== 'closed' ? `Steps of ${formatAmount(step, terms)}` : '';
 
 /**
  * When a timed lot opens or closes next; empty for others.
  * @param {Lot} lot
  */
-export function scheduleText({ state, opens_at: opensAt, closes_at: closesAt }) {
+export function scheduleText({ state, countdown, opens_at: opensAt, closes_at: closesAt }) {
+  if (state === 'open' && countdown) return 'Counting down';
   if (state === 'waiting' && opensAt) return `Opens ${dateText(opensAt)}`;
   return state !== 'closed' && closesAt ? `Closes ${dateText(closesAt)}` : '';
 }
@@ -96,12 +112,18 @@ function countdownText(leftMs) {
  * The text and the tone of a lot's pill.
  * @param {Lot} lot
  * @param {number} now by the room's clock
+ * @param {boolean} isPaused
  * @returns {[string, Tone]}
  */
-export function statePill({ state, outcome, warning, opens_at: opensAt, closes_at: closesAt }, now) {
+export function statePill(lot, now, isPaused) {
+  const { state, outcome, warning, countdown, opens_at: opensAt, closes_at: closesAt } = lot;
   if (state === 'closed') return [OUTCOMES[outcome ?? 'unsold'], ''];
-  if (state === 'waiting') return [opensAt ? `Opens in ${countdownText(opensAt - now)}` : 'Not open yet', ''];
-  if (warning) return ['Fair warning', 'warn'];
+  if (state === 'waiting') {
+    return [opensAt && !isPaused ? `Opens in ${countdownText(opensAt - now)}` : 'Not open yet', ''];
+  }
+  if (isPaused) return ['Paused', 'warn'];
+  if (warning && !countdown) return ['Fair warning', 'warn'];
   if (!closesAt) return ['Open', 'good'];
-  return [`Closes in ${countdownText(closesAt - now)}`, closesAt - now < CLOSING_MS ? 'warn' : 'good'];
+  const isClosing = warning || closesAt - now < CLOSING_MS;
+  return [`Closes in ${countdownText(closesAt - now)}`, isClosing ? 'warn' : 'good'];
 }

@@ -1,5 +1,6 @@
 // The parts of a lot that all pages of a sale draw alike: its photo, its heading, and its row in a list.
-import { estimateText, statePill } from './lot-text.js';
+import { estimateText, joined, statePill } from './lot-text.js';
+import { quantityText } from './lot-units.js';
 import { patch } from './patch.js';
 import { element, find, setText, showPill } from './ui.js';
 
@@ -9,13 +10,32 @@ import { element, find, setText, showPill } from './ui.js';
 const COUNTDOWN_EVERY_MS = 250;
 
 /**
- * The contents of a `.photo`. A path without a host is loaded from the room's node, as the page's own may be gone.
+ * A path without a host is loaded from the room's node, as the page's own may be gone.
+ * @param {string} address a URL or a path
+ * @param {Room} room
+ */
+export const addressOf = (address, room) => (/^\/[^/]/.test(address) ? `${room.node}${address}` : address);
+
+/**
+ * Only these become links.
+ * @param {string} address
+ */
+export const isWebAddress = (address) => /^https?:\/\//i.test(address);
+
+/**
+ * An older node names only `image`.
+ * @param {Lot} lot
+ */
+export const photosOf = ({ images, image }) => images ?? (image ? [image] : []);
+
+/**
+ * The contents of a `.photo`: the lot's first.
  * @param {Lot} lot
  * @param {Room} room
  */
 export function photoOf({ image }, room) {
   if (!image) return [];
-  const src = /^\/[^/]/.test(image) ? `${room.node}${image}` : image;
+  const src = addressOf(image, room);
   // A new element for each photo: a reused one shows the previous lot until it has loaded.
   return [element('img', { loading: 'lazy', alt: '', src, 'data-id': image })];
 }
@@ -44,6 +64,7 @@ export const mark = (text, tone = '') => element('span', { class: `mark ${tone}`
 export class LotHeading {
   /** @type {Lot | undefined} */
   #lot;
+  #isPaused = false;
   #room;
 
   /** @param {Room} room */
@@ -55,9 +76,11 @@ export class LotHeading {
   /**
    * @param {Lot | undefined} lot
    * @param {Sale | null} terms
+   * @param {boolean} isPaused
    */
-  show(lot, terms) {
+  show(lot, terms, isPaused) {
     this.#lot = lot;
+    this.#isPaused = isPaused;
     find('#lot').hidden = !lot || !terms;
     find('#no-lot').hidden = !find('#lot').hidden;
     if (!lot || !terms) return;
@@ -65,11 +88,19 @@ export class LotHeading {
     patch(find('#photo'), photoOf(lot, this.#room));
     setText('#lot-number', `Lot ${lot.lot}`);
     setText('#title', lot.title);
-    setText('#estimate', estimateText(lot, terms));
+    // A number of units stands beside the price.
+    const quantity = lot.unit ? '' : quantityText(lot);
+    setText('#estimate', joined(estimateText(lot, terms), quantity));
     this.#showState();
   }
 
   #showState() {
-    if (this.#lot) showPill(find('#lot-state'), ...statePill(this.#lot, this.#room.time));
+    if (!this.#lot) return;
+    const now = this.#room.time;
+    showPill(find('#lot-state'), ...statePill(this.#lot, now, this.#isPaused));
+    const { state, countdown, closes_at: closesAt } = this.#lot;
+    const isCounting = state === 'open' && !this.#isPaused;
+    const share = isCounting && countdown && closesAt ? Math.max(closesAt - now, 0) / countdown : 0;
+    find('#bidding').style.setProperty('--time-left', String(Math.min(share, 1)));
   }
 }

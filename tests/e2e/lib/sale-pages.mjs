@@ -165,10 +165,10 @@ export class Bidder extends SalePage {
   }
 
   /** Enters a maximum in the open sheet. `refusal` is what the page must answer, if it is not accepted. */
-  async leaveMax(typed, rounded, refusal) {
+  async leaveMax(typed, amount, refusal) {
     await this.page.getByLabel('Your maximum').fill(typed);
-    await this.page.getByRole('button', { name: `Leave a maximum of ${euros(rounded)}` }).tap();
-    await this.shows({ '#max-note': refusal ?? new RegExp(`^We will bid up to ${euros(rounded)} `) });
+    await this.page.getByRole('button', { name: `Leave a maximum of ${euros(amount)}` }).tap();
+    await this.shows({ '#max-note': refusal ?? new RegExp(`^We will bid up to ${euros(amount)} `) });
     if (!refusal) this.accepted += 1;
   }
 

@@ -210,12 +210,12 @@ step('before the sale, lots are corrected and withdrawn, and maximums are left',
 
   await ann.page.getByLabel('Search the catalogue').fill('goteborg chart');
   await ann.page.locator('#catalogue').getByRole('button', { name: LOTS[3].title }).tap();
-  await ann.leaveMax('255', 240);
+  await ann.leaveMax('255', 255);
   await checkPage(ann, 'bidder-maximum');
   await ann.closeSheet();
   await ann.page.getByLabel('Search the catalogue').clear();
-  await ann.shows({ '#catalogue [data-id="4"] .mark': 'Max €240' });
-  await clerk.shows({ '#next [data-id="4"] .mark': 'Book €240' });
+  await ann.shows({ '#catalogue [data-id="4"] .mark': 'Max €255' });
+  await clerk.shows({ '#next [data-id="4"] .mark': 'Book €255' });
 });
 
 step('the book, the internet, the floor and a telephone bid for one lot', async () => {
@@ -263,7 +263,7 @@ step('bids are taken back, a floor buyer is named, and maximums answer', async (
   await ben.leaveMax('5.000,00', 5000, /exceed your bidding limit/);
   await ben.leaveMax('200', 200);
   await ben.closeSheet();
-  await clerk.shows({ '#book': 'Paddle 12Ann Example€240Paddle 34Ben Müller€200' });
+  await clerk.shows({ '#book': 'Paddle 12Ann Example€255Paddle 34Ben Müller€200' });
   await clerk.reads(220);
   await clerk.page.keyboard.type('u');
   await clerk.shows({ 'dialog[open] #question-text': /maximum of €200 \(Paddle 34/ });
