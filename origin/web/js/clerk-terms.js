@@ -170,12 +170,19 @@ export function startTerms(api, sale) {
 
   /** While a save is under way or has failed, the form keeps what was typed. */
   let isUnsaved = false;
+  /**
+   * The answer to a save, until the feed has caught up with it.
+   * @type {Sale | null}
+   */
+  let saved = null;
   find('#terms').addEventListener('submit', async (event) => {
     event.preventDefault();
     showNote(note, '');
     isUnsaved = true;
     try {
-      await save();
+      saved = await save();
+      // At once: filled later by the feed, the form would lose what has been typed since.
+      form.fill(saved);
       isUnsaved = false;
       sale.repaint();
       showNote(note, 'The terms are saved.', 'good');
@@ -184,6 +191,10 @@ export function startTerms(api, sale) {
     }
   });
   sale.watch(() => {
-    if (sale.terms && !isUnsaved) form.fill(sale.terms);
+    const { terms } = sale;
+    if (!terms || isUnsaved) return;
+    if (terms.sale === saved?.sale && terms.catalogue < saved.catalogue) return;
+    saved = null;
+    form.fill(terms);
   });
 }
