@@ -5,6 +5,7 @@
 const PLAYER = 'behind drain library loss pages renewal rewind rewind-cluster slow-publisher starts tokens';
 const PUBLISHER = 'layers pages publisher static-screen studio';
 const ROOM_PAGES = 'match rooms screens';
+const SALE_PAGES = 'sale-bidder sale-clerk';
 
 export const CONCERNS = {
   'cluster/': 'drain settings-outages tutorial access::cluster:: cluster::',
@@ -41,23 +42,33 @@ export const CONCERNS = {
 
   'origin/web/': 'pages screens tokens',
   'origin/web/auction.html': ROOM_PAGES,
+  'origin/web/board.html': 'sale-bidder',
   'origin/web/clerk.html': 'sale-clerk',
   'origin/web/match.html': 'match screens',
   'origin/web/publish.html': PUBLISHER,
   'origin/web/recordings.html': 'recorded rewind',
+  'origin/web/sale.html': 'sale-bidder',
   'origin/web/stage.html': 'screens studio',
   'origin/web/watch.html': ROOM_PAGES,
+  'origin/web/css/bidder': 'sale-bidder',
+  'origin/web/css/board': 'sale-bidder',
   'origin/web/css/clerk': 'sale-clerk',
   'origin/web/css/match': 'match screens',
   'origin/web/css/room': ROOM_PAGES,
+  'origin/web/css/sale': SALE_PAGES,
   'origin/web/js/auction': ROOM_PAGES,
+  'origin/web/js/bidder': 'sale-bidder',
+  'origin/web/js/board': 'sale-bidder',
   'origin/web/js/chat': ROOM_PAGES,
   'origin/web/js/clerk': 'sale-clerk',
   'origin/web/js/console/': 'pages screens tokens tutorial',
+  'origin/web/js/cost-text': 'sale-bidder',
+  'origin/web/js/lot-': SALE_PAGES,
   'origin/web/js/match': 'match screens',
   'origin/web/js/publish': PUBLISHER,
   'origin/web/js/recordings': 'recorded rewind',
   'origin/web/js/room': ROOM_PAGES,
+  'origin/web/js/sale-': SALE_PAGES,
   'origin/web/js/stage': 'screens studio',
   'origin/web/js/watch': ROOM_PAGES,
   'origin/web/dist/': 'package',
@@ -97,6 +108,7 @@ export const CONCERNS = {
   'docs/cdn.md': 'manual access::cache:: cluster::cache::',
   'docs/record.md': 'deploy manual',
   'docs/tutorial.md': 'manual tutorial',
+  'examples/auction-house/': 'auction-house',
   'examples/captions/': 'sports',
   'examples/paywall/': 'monetize',
   'examples/react/': 'package',

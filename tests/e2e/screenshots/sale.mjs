@@ -11,6 +11,8 @@ const TERMS = {
   currency: 'EUR',
   increments: [{ from: 0, step: 2000 }],
   premium: [{ from: 0, percent: 25 }],
+  premium_tax: 20,
+  conditions: 'https://house.example/conditions',
 };
 const SCREEN = { viewport: { width: 1280, height: 720 } };
 const PHONE = { viewport: { width: 390, height: 620 }, hasTouch: true };
