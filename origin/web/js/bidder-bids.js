@@ -5,7 +5,6 @@ import { sentence } from './room-requests.js';
 
 /** @import { Room } from '../sdk/headwater.js' */
 /** @import { Lot, Receipt, Standing } from '../sdk/types.js' */
-/** @import { SaleState } from './sale-state.js' */
 
 /** Time for a new connection to repeat the bidder's standings. Those that it does not repeat are dropped. */
 const STANDINGS_DUE_MS = 5000;
@@ -47,16 +46,13 @@ export class Bids {
   /**
    * @param {Room} room
    * @param {string} stream
-   * @param {SaleState} state
+   * @param {() => void} onChange
    */
-  constructor(room, stream, state) {
-    const onChange = () => state.repaint();
+  constructor(room, stream, onChange) {
     this.#room = room;
     this.#onChange = onChange;
     on(room, 'standing', (message) => {
-      // Without a maximum, a bidder has no part in a waiting lot, and so cannot be outbid on it later.
-      const hasLeft = message.max === null && state.lot(message.lot)?.state === 'waiting';
-      if (hasLeft) this.#standings.delete(message.lot);
+      if (message.retracted) this.#standings.delete(message.lot);
       else this.#standings.set(message.lot, /** @type {any} */ (message));
       onChange();
     });
@@ -65,10 +61,8 @@ export class Bids {
       if (last && bids.includes(last.seq)) this.#retracted.set(lot, last.amount);
       onChange();
     });
-    on(room, 'lot', (lot) => {
-      if (lot.state !== 'waiting') return;
-      this.#retracted.delete(lot.lot);
-      if (this.#standings.get(lot.lot)?.max === null) this.#standings.delete(lot.lot);
+    on(room, 'lot', ({ lot, state }) => {
+      if (state === 'waiting') this.#retracted.delete(lot);
     });
     on(room, 'sale', ({ sale }) => {
       if (this.#sale && sale !== this.#sale) {

@@ -17,7 +17,7 @@ import { find } from './ui.js';
 
 const { room, stream, fetchAsListener } = joinSale('sale');
 const sale = new SaleState(room, publicLots(fetchAsListener));
-const bids = new Bids(room, stream, sale);
+const bids = new Bids(room, stream, () => sale.repaint());
 
 showHouse(room, sale);
 const choose = showLot(room, sale, bids);

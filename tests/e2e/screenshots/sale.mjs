@@ -15,7 +15,7 @@ const TERMS = {
   conditions: 'https://house.example/conditions',
 };
 const SCREEN = { viewport: { width: 1280, height: 720 } };
-const PHONE = { viewport: { width: 390, height: 620 }, hasTouch: true };
+const PHONE = { viewport: { width: 390, height: 680 }, hasTouch: true };
 
 export async function shootSale(browser, { admin }) {
   const callerWith = (claims) => new Caller(admin.url, STREAM, { play: [STREAM], ...claims });

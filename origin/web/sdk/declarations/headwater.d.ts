@@ -1428,6 +1428,8 @@ export interface Standing {
 	leading: boolean;
 	max: number | null;
 	won: boolean;
+	/** Present if all of this client's bids and its maximum on the lot were taken back, so that it is not outbid. */
+	retracted?: true;
 }
 /** A `retraction` message. */
 export interface Retraction {
