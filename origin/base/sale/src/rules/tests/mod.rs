@@ -3,10 +3,12 @@
 mod bidders;
 mod examples;
 mod model;
+mod promises;
 mod properties;
 mod replays;
 mod sale_day;
 mod series;
+mod timed_properties;
 
 use serde_json::{Value, json};
 
