@@ -124,7 +124,8 @@ impl Contest<'_> {
     fn ceiling(self, amount: u64) -> u64 {
         match self.rules {
             Rules::First => amount,
-            Rules::Second => self.prices.ceiling(amount.min(self.limit), self.price, self.minimum),
+            Rules::Second if amount >= self.limit => self.limit,
+            Rules::Second => self.prices.ceiling(amount, self.price, self.minimum),
         }
     }
 
@@ -375,8 +376,14 @@ impl Bidding {
         Some(self.rounds.drain(..).flat_map(|round| round.bids).collect())
     }
 
+    /// Whether entry `seq` is a standing bid, or a maximum that counts and has bid.
+    pub(super) fn is_in_play(&self, seq: u64) -> bool {
+        let has_bid = |maximum: Maximum| maximum.seq == seq && maximum.first_bid.is_some();
+        self.history().any(|bid| bid.seq == seq) || self.maximums().any(|(_, own)| has_bid(own))
+    }
+
     /// Whether the maximum of entry `seq` counts and has not bid.
-    pub(super) fn has_unused_maximum(&self, seq: u64) -> bool {
+    fn has_unused_maximum(&self, seq: u64) -> bool {
         self.maximums().any(|(_, maximum)| maximum.seq == seq && maximum.first_bid.is_none())
     }
 

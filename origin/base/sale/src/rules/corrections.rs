@@ -18,9 +18,9 @@ impl Sale {
         let lot = self.lots.get_mut(name).ok_or(Refusal::NotFound)?;
         lot.require_unclosed()?;
         let price = lot.bidding.price();
-        // A raised maximum goes with the round of the one before it, but can also go alone.
-        let goes_alone = self.rules != Rules::First && lot.bidding.has_unused_maximum(seq);
-        let round = if goes_alone { None } else { lot.bidding.retract_round(seq) };
+        // A round has the successor of its maximum, which may not have bid, or be gone already.
+        let may_name_round = self.rules == Rules::First || lot.bidding.is_in_play(seq);
+        let round = if may_name_round { lot.bidding.retract_round(seq) } else { None };
         let Some(retracted) = round else {
             let paddle = lot.bidding.retract_maximum(seq).ok_or(SaleRefusal::NotRetractable)?;
             let own = journal.retraction_of_maximum(name, seq);
