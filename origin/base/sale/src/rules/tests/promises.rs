@@ -392,6 +392,34 @@ fn sending_the_same_maximum_again_does_not_cost_me_a_tie() {
 }
 
 #[test]
+fn undoing_the_opening_bids_does_not_raise_the_price_whatever_i_had_left_before() {
+    check(60, (book(), select(vec![137, 150, 185, 210])), |(book, amount)| {
+        let mut room = book.room();
+        leave_online(&mut room, "eve", 900);
+        leave_online(&mut room, "eve", amount);
+        room.on_lot(LOT, LotCommand::Open).unwrap();
+        let before = Shown::of(&room);
+        room.on_lot(LOT, LotCommand::Retract(before.history[0].seq)).unwrap();
+        prop_assert!(Shown::of(&room).price() <= before.price());
+        Ok(())
+    });
+}
+
+#[test]
+fn an_undo_does_not_raise_my_price_by_a_step_that_the_clerk_has_set_since() {
+    let mut room = Saleroom::newest(terms(), vec![listing(LOT)]);
+    room.on_lot(LOT, LotCommand::Open).unwrap();
+    room.bid(LOT, "bob", Source::Online, 100).unwrap();
+    let mine = room.bid(LOT, "ann", Source::Phone, 110).unwrap();
+    leave_online(&mut room, "ann", 300);
+    room.on_lot(LOT, LotCommand::Step { ask: None, step: Some(50) }).unwrap();
+    room.on_lot(LOT, LotCommand::Retract(mine)).unwrap();
+    assert!(Shown::of(&room).price() <= Some(110));
+    room.hammer(LOT).unwrap();
+    assert_eq!(room.lot(LOT)["leader"], "ann", "a maximum of 300 loses to a bid of 100");
+}
+
+#[test]
 fn a_maximum_that_i_cancelled_costs_nobody_anything() {
     check(60, (book(), collection::vec(100..900_u64, 1..3)), |(book, amounts)| {
         let mut room = book.room();

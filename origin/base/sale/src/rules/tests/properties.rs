@@ -106,7 +106,7 @@ pub(super) fn run_checked(room: &mut Saleroom, command: &Command) -> Result<u64,
 
 fn take(room: &mut Saleroom, model: &mut Model, command: &Command) -> Result<bool, TestCaseError> {
     let outcome = run_checked(room, command);
-    let expected = model.apply(command, outcome.unwrap_or(0));
+    let expected = model.apply(command, outcome.unwrap_or(room.last_seq() + 1));
     match (outcome, &expected) {
         (Ok(_), Ok(())) => {}
         (Err(reason), Err(reasons)) if reasons.contains(&reason) => {
@@ -188,6 +188,18 @@ fn an_ask_does_not_hold_back_a_maximum_above_the_price() {
         Act::Close(Entry::Leading, None),
         Act::Buyer("bob"),
         Act::Plain(LotCommand::Reopen.into()),
+    ]);
+}
+
+#[test]
+fn a_maximum_that_is_gone_names_no_other_bids() {
+    assert_follows_model([
+        Act::Reserve(Some(150)),
+        Act::Bid("ann", Source::Max, None, Sender::Clerk),
+        Act::Plain(LotCommand::Open.into()),
+        Act::Again(0, 60),
+        Act::Retract(Entry::Leading),
+        Act::Retract(Entry::Back(2)),
     ]);
 }
 

@@ -43,7 +43,7 @@ fn event() -> impl Strategy<Value = Event> {
         2 => Just(plain(LotCommand::Reopen)),
         1 => Just(Act::Close(Entry::Leading, None)),
     ];
-    prop_oneof![14 => act.prop_map(Event::Act), 1 => option::of(7..20_u64).prop_map(Event::End)]
+    prop_oneof![14 => act.prop_map(Event::Act), 1 => option::of(1..20_u64).prop_map(Event::End)]
 }
 
 fn timed_catalogue() -> impl Strategy<Value = Vec<Listing>> {
@@ -64,7 +64,7 @@ fn timed_catalogue() -> impl Strategy<Value = Vec<Listing>> {
 
 fn take(room: &mut Saleroom, model: &mut TimedModel, command: &Command) -> TestCaseResult {
     let outcome = run_checked(room, command);
-    let expected = model.apply(command, outcome.unwrap_or(0), room.time);
+    let expected = model.apply(command, outcome.unwrap_or(room.last_seq() + 1), room.time);
     let agrees = match (outcome, &expected) {
         (Err(reason), Err(reasons)) => reasons.contains(&reason),
         _ => outcome.is_ok() && expected.is_ok(),

@@ -16,6 +16,8 @@ pub(crate) struct Times {
     pub(crate) closes_at: Option<u64>,
     pub(crate) countdown: Option<u64>,
     group: Option<String>,
+    /// When its last bid came, or a retraction last started its countdown.
+    bid_at: Option<u64>,
 }
 
 #[derive(Clone, Debug)]
@@ -30,7 +32,7 @@ impl TimedModel {
     pub(crate) fn new(sale: Model, lots: &[Listing]) -> Self {
         let times = lots.iter().map(|lot| {
             let Listing { lot, opens_at, closes_at, extend_group: group, .. } = lot.clone();
-            (lot, Times { opens_at, closes_at, countdown: None, group })
+            (lot, Times { opens_at, closes_at, group, ..Times::default() })
         });
         Self { sale, times: times.collect(), coverage: Coverage::new(), paused_at: 0 }
     }
@@ -65,6 +67,7 @@ impl TimedModel {
             let times = self.times.get_mut(name).unwrap();
             if let Some(duration) = times.countdown.filter(|_| is != was) {
                 times.closes_at = times.closes_at.max(Some(now + duration));
+                times.bid_at = Some(now);
                 self.coverage.insert(if is > was {
                     "a bid starts a countdown again"
                 } else {
@@ -72,6 +75,7 @@ impl TimedModel {
                 });
             }
             if is > was {
+                times.bid_at = Some(now);
                 self.extend(name, now);
             }
         }
@@ -103,8 +107,11 @@ impl TimedModel {
                 (times.countdown, times.closes_at) = (Some(*duration), Some(now + duration));
             }
             LotCommand::Edit(changes) => {
-                if let Some(closes_at) = changes.closes_at {
-                    (times.countdown, times.closes_at) = (None, closes_at);
+                if let Some(closes_at) = changes.closes_at.filter(|end| *end != times.closes_at) {
+                    let promised =
+                        times.bid_at.map_or(0, |time| time + self.sale.rules.terms.extend_by_ms);
+                    times.closes_at = closes_at.map(|end| end.max(promised));
+                    times.countdown = None;
                     self.coverage.extend(applying(&[(had_countdown, "an edit ends a countdown")]));
                 }
             }

@@ -180,7 +180,8 @@ impl Lot {
     pub(crate) fn ranking(&self, cap: u64, rules: &Rules) -> Vec<Offer> {
         let mut ranking = Vec::new();
         for maximum in self.counting() {
-            let ceiling = self.ceiling(maximum.amount.min(cap), rules);
+            let ceiling =
+                if maximum.amount >= cap { cap } else { self.ceiling(maximum.amount, rules) };
             ranking.push((maximum, ceiling));
         }
         ranking.sort_by_key(|(maximum, ceiling)| (Reverse(*ceiling), maximum.place));
