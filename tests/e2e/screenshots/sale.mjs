@@ -46,6 +46,7 @@ export async function shootSale(browser, { admin }) {
   await clerk.reads(180);
   await save(clerk.page, 'clerk');
   const board = await visit(SalePage, 'board', callerWith({ room: ['read'] }), SCREEN);
+  await board.page.waitForSelector('#next img');
   await board.page.waitForFunction(() => [...document.images].every(({ complete }) => complete));
   await save(board.page, 'board');
 }
