@@ -36,7 +36,9 @@ function showTotals(won, terms) {
 function receiptRow(receipt, terms) {
   const { amount, time, hash, seq } = receipt;
   const lot = receipt.lot ?? receipt.private?.lot;
-  const deed = amount ? formatAmount(amount, terms) : 'maximum cancelled';
+  // Only the receipts about a maximum have private members.
+  const kind = receipt.private ? 'maximum of ' : '';
+  const deed = amount ? `${kind}${formatAmount(amount, terms)}` : 'maximum cancelled';
   const what = element('span', {}, `Lot ${lot}: ${deed}`);
   what.append(element('small', {}, `No. ${seq} · ${dateText(time)}`));
   const attributes = { type: 'button', class: 'small', 'data-receipt': hash, 'aria-label': `Save receipt ${seq}` };

@@ -99,6 +99,14 @@ export class Bids {
     return this.#standingIn(lot)?.max ?? null;
   }
 
+  /**
+   * Whether a clerk has left the bidder's maximum.
+   * @param {Lot} lot
+   */
+  hasCommission(lot) {
+    return this.#standingIn(lot)?.commission === true;
+  }
+
   /** @param {Lot} lot */
   #standingIn({ lot, sale }) {
     const standing = this.#standings.get(lot);

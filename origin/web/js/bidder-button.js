@@ -7,6 +7,9 @@ import { find, setText, showNote } from './ui.js';
 
 /** A finger that lands this soon after a change was aimed at the amount before it. */
 const READING_MS = 400;
+/** A bid without an answer for this long is said to be unconfirmed. */
+const SLOW_MS = 2000;
+const UNCONFIRMED = 'Your bid is not confirmed yet. We keep sending it, and it may still count.';
 
 export class BidButton {
   /** @type {Offer | null} */
@@ -66,11 +69,14 @@ export class BidButton {
     showNote(this.#note, '');
     this.#isSending = true;
     this.#paint();
+    const slow = setTimeout(() => showNote(this.#note, UNCONFIRMED, 'warn'), SLOW_MS);
     try {
       await this.#send(offer);
+      showNote(this.#note, '');
     } catch (error) {
       showNote(this.#note, sentenceOf(error));
     }
+    clearTimeout(slow);
     this.#isSending = false;
     this.#paint();
   }

@@ -51,17 +51,14 @@ function obstacle(lot, room, bids, isPaused) {
  * What the bidder pays for the bid on the button, or else for their own; null if there is neither.
  * @param {Lot} lot
  * @param {Sale} terms
- * @param {Position} position
- * @param {number | undefined} offered
+ * @param {{position: Position, offered: number | undefined, isCommission: boolean}} own
  */
-function costOf(lot, terms, position, offered) {
+function costOf(lot, terms, { position, offered, isCommission }) {
   if (position === 'won') return { cost: costOfSold(lot), label: 'You pay' };
   if (offered !== undefined) return { cost: costAt(offered, lot, terms, true), label: 'With this bid you pay' };
   if (position !== 'leading') return null;
-  // A maximum may be a commission bid, which pays no online fee.
-  const label = lot.source === 'max' && terms.online_fee ? 'At this price you pay at most' : 'At this price you pay';
-  const isInternet = lot.source === 'online' || lot.source === 'max';
-  return { cost: costAt(lot.price, lot, terms, isInternet), label };
+  const isInternet = lot.source === 'online' || (lot.source === 'max' && !isCommission);
+  return { cost: costAt(lot.price, lot, terms, isInternet), label: 'At this price you pay' };
 }
 
 /**
@@ -121,7 +118,8 @@ export function showLot(room, sale, bids) {
     const reason = obstacle(lot, room, bids, sale.isPaused);
     const offer = reason ? null : { lot: lot.lot, amount: lot.minimum };
     button.show(reason || withUnit(`Bid ${formatAmount(lot.minimum, terms)}`, lot), offer, sale.notice);
-    showCost(costOf(lot, terms, position, offer?.amount), lot, terms);
+    const owed = costOf(lot, terms, { position, offered: offer?.amount, isCommission: bids.hasCommission(lot) });
+    showCost(owed, lot, terms);
 
     const photos = photosOf(lot).length;
     find('#photo').dataset.lot = lot.lot;

@@ -105,13 +105,17 @@ export class MaximumForm {
    * @param {Shown} shown
    */
   #showCost(amount, { lot, terms }) {
-    const cost = costAt(amount, lot, terms, true);
+    const hasCommission = this.#bids.hasCommission(lot);
+    const keepsCommission = hasCommission && amount === this.#bids.maxOf(lot);
+    const cost = costAt(amount, lot, terms, !keepsCommission);
     const sum = amount > 0 ? sumText(cost, lot, terms) : '';
     setText('#max-total', sum && `You pay at most ${formatAmount(cost.total, terms)}`);
     setText('#max-sum', sum);
     const lastStep = bidWithin(amount, lot, terms);
-    const hint = `Bids rise in steps, so yours may stop at ${formatAmount(lastStep, terms)}.`;
-    setText('#max-step', lastStep < amount ? hint : '');
+    const stepHint =
+      lastStep < amount ? `Bids rise in steps, so yours may stop at ${formatAmount(lastStep, terms)}.` : '';
+    const feeHint = hasCommission && terms.online_fee ? 'If you change your bid here, the online fee applies.' : '';
+    setText('#max-step', [stepHint, feeHint].filter(Boolean).join(' '));
   }
 
   /** @param {(amount: number, lot: Lot, terms: Sale) => number} move */

@@ -5,7 +5,8 @@ import { pause } from '../sdk/waiting.js';
 import { formatAmount } from './amounts.js';
 import { lotPath } from './clerk-api.js';
 import { askClerk } from './clerk-question.js';
-import { SOURCES, UNNAMED, bidderText, isSamePaddle, joined, leaderText } from './lot-text.js';
+import { UNNAMED, lacksBuyer, lotForBuyer } from './lot-buyer.js';
+import { SOURCES, bidderText, isSamePaddle, joined, leaderText } from './lot-text.js';
 
 /** @import { Lot, Sale } from '../sdk/types.js' */
 /** @import { ClerkApi } from './clerk-api.js' */
@@ -86,6 +87,7 @@ export class Actions {
     this.#desk.paddle = '';
     this.#runOnLot(seen, async (lot) => {
       requireOpen(lot);
+      if (lot.source === 'max') throw new Error('Not taken: a maximum leads already, so the room must bid more.');
       if (lot.source !== 'online') throw new Error('Not taken: X is for a leading internet bid. F takes a floor bid.');
       if (!this.#desk.guard.mayReplace(lot, seen)) throw new Error(`Not taken: ${JUST_CHANGED}`);
       if (paddle) await this.#paddles.confirm(paddle, 'Not taken');
@@ -148,9 +150,21 @@ export class Actions {
     this.#runOnLot(seen, async (lot) => {
       requireOpen(lot);
       if (!this.#desk.guard.hasSeen(lot, seen)) throw new Error(`Not passed: ${JUST_CHANGED}`);
+      if (lot.bid !== null && lot.reserve_met) await this.#askToPass(lot, seen.terms);
       await this.#change(lot, seen.pressedAt, ['POST', ['pass'], { seq: lot.bid ?? 0 }]);
       return `Lot ${lot.lot} is passed.`;
     });
+  }
+
+  /**
+   * Throws unless a lot that could be sold is to close unsold.
+   * @param {Lot} lot
+   * @param {Sale} terms
+   */
+  async #askToPass(lot, terms) {
+    const text = `It can be sold for ${formatAmount(lot.price, terms)} (${leaderText(lot)}).`;
+    const answer = await askClerk(`Pass lot ${lot.lot}?`, text, { escape: 'Keep it open', y: 'Close it unsold' });
+    if (answer === 'escape') throw new Error(`Not passed: lot ${lot.lot} stays open.`);
   }
 
   /** @param {Seen} seen */
@@ -171,8 +185,10 @@ export class Actions {
       if (choice === 'escape') return 'Nothing undone.';
       if (choice === 'b') return this.#returnToWaiting(lot, pressedAt);
       await this.#change(lot, pressedAt, ['DELETE', ['bids', lot.bid]]);
+      const isAnswer = lot.source === 'max' && choice === null;
+      const answered = isAnswer ? ', with the bid that it answered' : '';
       const maximum = choice === 'y' ? ' Its maximum is removed.' : '';
-      return `The bid of ${formatAmount(lot.price, terms)} is taken back.${maximum}`;
+      return `The bid of ${formatAmount(lot.price, terms)} is taken back${answered}.${maximum}`;
     });
   }
 
@@ -205,6 +221,9 @@ export class Actions {
       // The server refuses this for a lot with a bidder's own bid, so only another lot could be a surprise.
       const isMeant = lot.lot === seen.lot.lot || this.#desk.guard.knows(lot, seen.pressedAt);
       if (!isMeant) throw new Error(`Not put back: ${JUST_CHANGED}`);
+      if (this.#book.secretsOf(lot)?.history.some(({ source }) => source !== 'max')) {
+        throw new Error('Not put back: the lot has bids. U takes a wrong one back; H sells a reopened lot again.');
+      }
       return this.#returnToWaiting(lot, seen.pressedAt);
     });
   }
@@ -220,12 +239,31 @@ export class Actions {
   }
 
   /** @param {Seen} seen */
-  nameBuyer({ lot, paddle, pressedAt }) {
+  nameBuyer({ paddle, terms, pressedAt }) {
     this.#desk.paddle = '';
     this.#queue.run(async () => {
+      const meant = lotForBuyer(this.#sale.lots);
+      if (!meant) throw new Error('Enter names a buyer, and no lot is sold yet. F takes a bid for a paddle.');
+      const { lot, isCertain } = meant;
+      if (!isCertain) await this.#askAboutBuyer(lot, paddle, terms);
       await this.#sellTo(lot, paddle, pressedAt);
       return `Lot ${lot.lot} goes to ${bidderText(paddle)}.`;
     });
+  }
+
+  /**
+   * Throws unless the clerk means this lot.
+   * @param {Lot} lot
+   * @param {string} buyer
+   * @param {Sale} terms
+   */
+  async #askAboutBuyer(lot, buyer, terms) {
+    if (isSamePaddle(lot.leader, buyer)) return;
+    const sold = `Lot ${lot.lot} was sold for ${formatAmount(lot.price, terms)}`;
+    const text = lacksBuyer(lot) ? `${sold}, and has no buyer yet.` : `${sold} to: ${leaderText(lot)}.`;
+    const answers = { escape: 'Change nothing', y: `Give it to ${bidderText(buyer)}` };
+    const answer = await askClerk(`${bidderText(buyer)} for lot ${lot.lot}?`, text, answers);
+    if (answer === 'escape') throw new Error('No buyer is changed. “Results” has each lot’s buyer.');
   }
 
   /**
@@ -234,13 +272,17 @@ export class Actions {
    * @param {number} pressedAt
    */
   async #sellTo(lot, buyer, pressedAt) {
-    await this.#paddles.confirm(buyer, `Lot ${lot.lot} is sold, but its buyer is not entered`);
+    await this.#paddles.confirm(
+      buyer,
+      `Lot ${lot.lot} is sold, but its buyer is not entered`,
+      'Type the paddle again, then Enter.',
+    );
     await this.#change(lot, pressedAt, ['PATCH', [], { buyer }]);
   }
 
   /** @param {Seen} seen */
   next(seen) {
-    if (seen.paddle && seen.lot.leader === UNNAMED && seen.lot.outcome === 'sold') this.nameBuyer(seen);
+    if (seen.paddle && lacksBuyer(seen.lot)) this.nameBuyer(seen);
     this.#desk.paddle = '';
     this.#queue.run(async () => {
       if (!this.#sale.hasCatalogue) await Promise.race([this.#sale.reload(), pause(CATALOGUE_WAIT_MS)]);
@@ -282,9 +324,20 @@ export class Actions {
       this.#desk.pick(pending.lot);
       throw new Error(`Lot ${pending.lot} is still open: close it with H or P first.`);
     }
+    if (lot.outcome === 'sold') await this.#askToReopen(lot);
     await this.#change(lot, pressedAt, ['POST', [lot.state === 'closed' ? 'reopen' : 'open']]);
     this.#desk.pick(lot.lot);
     return `Lot ${lot.lot} is open.`;
+  }
+
+  /**
+   * Throws unless the clerk means to take a result back.
+   * @param {Lot} lot
+   */
+  async #askToReopen(lot) {
+    const text = `“${lot.title}” is sold (${leaderText(lot)}). Everybody could bid on it again.`;
+    const answer = await askClerk(`Reopen lot ${lot.lot}?`, text, { escape: 'Leave it sold', y: 'Reopen it' });
+    if (answer === 'escape') throw new Error(`Lot ${lot.lot} stays sold.`);
   }
 
   /**

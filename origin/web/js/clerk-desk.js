@@ -2,7 +2,8 @@
 import { formatAmount } from './amounts.js';
 import { KeyGuard, READING_MS } from './clerk-guard.js';
 import { wholeText } from './lot-units.js';
-import { OUTCOMES, SOURCES, UNNAMED, bidderText, joined, leaderText } from './lot-text.js';
+import { UNNAMED } from './lot-buyer.js';
+import { OUTCOMES, SOURCES, bidderText, joined, leaderText } from './lot-text.js';
 import { LotHeading } from './lot-view.js';
 import { find, setText, timerText } from './ui.js';
 

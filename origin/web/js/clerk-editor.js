@@ -3,7 +3,7 @@ import { fieldAmount, requireAmount } from './amounts.js';
 import { lotPath } from './clerk-api.js';
 import { maximumRows } from './clerk-lists.js';
 import { FormDialog } from './form-dialog.js';
-import { UNNAMED } from './lot-text.js';
+import { UNNAMED } from './lot-buyer.js';
 import { onClickOf, patch } from './patch.js';
 import { find, setText } from './ui.js';
 

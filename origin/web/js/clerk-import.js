@@ -25,8 +25,17 @@ const TYPES = {
 const ERROR_COLUMNS = [
   { heading: 'Row', textOf: ({ row }) => String(row ?? '') },
   { heading: 'Column', textOf: ({ column }) => column ?? '' },
-  { heading: 'What is wrong', textOf: ({ detail }) => sentence(detail) },
+  { heading: 'What is wrong', textOf: ({ detail }) => forClerk(detail) },
 ];
+
+/**
+ * The server's text without its hints for programs, for which the console has fields.
+ * @param {string} text
+ */
+function forClerk(text) {
+  const plain = text.replaceAll(/ \(\?[^)]*\)/g, '');
+  return sentence(plain.replaceAll(/`(\w+)`/g, (_, name) => `“${name.replaceAll('_', ' ')}”`));
+}
 
 /** This device's offset from UTC, as `+01:00`. */
 function localOffset() {
@@ -58,7 +67,7 @@ function showTable(selector, columns, items, terms) {
 
 /** @param {string[]} warnings */
 function showWarnings(warnings) {
-  find('#warnings').replaceChildren(...warnings.map((text) => element('li', {}, sentence(text))));
+  find('#warnings').replaceChildren(...warnings.map((text) => element('li', {}, forClerk(text))));
 }
 
 export class Import {

@@ -30,8 +30,6 @@ function isForOthers(event) {
  */
 export function startKeys(desk, commands) {
   const field = find('#paddle', HTMLInputElement);
-  /** @param {Seen | null} seen */
-  const canNameBuyer = (seen) => seen?.lot.outcome === 'sold' && seen.paddle !== '';
 
   for (const button of find('#desk').querySelectorAll('button')) {
     const command = commands[button.dataset.key ?? ''];
@@ -49,7 +47,7 @@ export function startKeys(desk, commands) {
     if (event.key !== 'Enter' && event.key !== 'Escape') return;
     const seen = desk.look(event);
     if (event.key === 'Escape') desk.paddle = '';
-    else if (seen && canNameBuyer(seen)) commands.enter(seen);
+    else if (seen?.paddle) commands.enter(seen);
     find('#desk').focus();
   });
 
@@ -60,7 +58,7 @@ export function startKeys(desk, commands) {
       if (event.target === field || isForOthers(event)) return;
       const key = keyOf(event);
       const seen = desk.look(event);
-      if (!seen || (key === 'enter' && !canNameBuyer(seen))) return;
+      if (!seen || (key === 'enter' && !seen.paddle)) return;
       if (/^\d$/.test(key)) {
         desk.paddle += event.repeat ? '' : key;
       } else if (key === 'backspace') {

@@ -1,6 +1,7 @@
 // The lists around the clerk's desk: the next lots, the book, the bids, and what is left undone.
 import { formatAmount } from './amounts.js';
-import { SOURCES, UNNAMED, bidderText, joined, rangeText } from './lot-text.js';
+import { lacksBuyer } from './lot-buyer.js';
+import { SOURCES, bidderText, joined, rangeText } from './lot-text.js';
 import { lotRow, mark } from './lot-view.js';
 import { onClickOf, patch } from './patch.js';
 import { element, find, setText } from './ui.js';
@@ -100,7 +101,7 @@ export function showLists(room, book, desk) {
     setText('#progress', `${lots.filter(({ state }) => state === 'closed').length} of ${lots.length} closed`);
 
     const alsoOpen = sale.open.filter((other) => other !== lot);
-    const unnamed = lots.filter((other) => other !== lot && other.outcome === 'sold' && other.leader === UNNAMED);
+    const unnamed = lots.filter((other) => other !== lot && lacksBuyer(other));
     patch(find('#reminders'), [
       ...reminder('Also open:', alsoOpen, (name) => ({ 'data-pick': name })),
       ...reminder('No buyer yet:', unnamed, (name) => ({ 'data-lot': name, 'data-field': 'buyer' })),

@@ -6,6 +6,23 @@ import { element, find } from './ui.js';
 /** In `?columns=`: leaves a heading out. */
 const IGNORE = 'ignore';
 
+/**
+ * The columns whose names a clerk would not say.
+ * @type {Partial<Record<string, string>>}
+ */
+const LABELS = {
+  lot_suffix: 'Lot’s letter',
+  estimate_low: 'Low estimate',
+  estimate_high: 'High estimate',
+  images: 'Photos',
+  condition: 'Condition report',
+  extend_group: 'Closing group',
+  bid_limit: 'Limit',
+};
+
+/** @param {string} column */
+const labelOf = (column) => LABELS[column] ?? column.charAt(0).toUpperCase() + column.slice(1).replaceAll('_', ' ');
+
 export class Mapping {
   /**
    * The clerk's choices: columns by their headings.
@@ -44,9 +61,10 @@ export class Mapping {
     if (named.length === 0) return;
     const focused = [...this.#list.querySelectorAll('select')].findIndex((select) => select.matches(':focus'));
     const fields = named.map(({ heading, column }) => {
-      const options = columns.map((name) => element('option', { value: name }, name));
+      const options = columns.map((name) => element('option', { value: name }, labelOf(name)));
       const select = element('select', { name: heading }, element('option', { value: IGNORE }, 'Left out'), ...options);
-      if (column !== null && !columns.includes(column)) select.append(element('option', { value: column }, column));
+      if (column !== null && !columns.includes(column))
+        select.append(element('option', { value: column }, labelOf(column)));
       select.value = this.#chosen.get(heading) ?? column ?? IGNORE;
       const tone = select.value === IGNORE && !this.#chosen.has(heading) ? 'field unknown' : 'field';
       return element('label', { class: tone }, element('span', { title: heading }, heading), select);

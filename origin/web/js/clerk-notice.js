@@ -19,6 +19,7 @@ export function startNotice(api, sale, queue) {
     text || paused ? api.change('PUT', 'notice', { text: text ?? undefined, paused }) : api.change('DELETE', 'notice');
 
   sale.watch(() => {
+    if (!sale.isPaused) queue.forgetRefusal('paused');
     const text = sale.notice?.text;
     find('#clerk-notice').hidden = !sale.notice;
     find('#paused').hidden = !sale.isPaused;

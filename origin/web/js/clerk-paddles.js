@@ -54,8 +54,9 @@ export class Paddles {
    * Throws if the paddle is unknown and the clerk does not stand by it.
    * @param {string} typed
    * @param {string} refusal how the error begins
+   * @param {string} remedy how it ends
    */
-  async confirm(typed, refusal) {
+  async confirm(typed, refusal, remedy = 'Type the paddle again.') {
     if (this.accepts(typed)) return;
     // The bidder may have registered a moment ago.
     await this.#load();
@@ -65,7 +66,7 @@ export class Paddles {
     // A house that keeps its register elsewhere would be asked about every buyer.
     const waiver = this.#hasEnteredBidders ? undefined : { a: 'Use any number in this sale' };
     const answer = await askClerk(`${name}?`, 'No bidder in this sale has that paddle.', { ...answers, ...waiver });
-    if (answer === 'escape') throw new Error(`${refusal}: ${name} is not known. Type the paddle again.`);
+    if (answer === 'escape') throw new Error(`${refusal}: ${name} is not known. ${remedy}`);
     if (answer === 'a') this.#waive();
   }
 

@@ -47,7 +47,7 @@ export class Prompts {
    */
   ask(seen, focused) {
     const { terms } = seen;
-    const lot = this.#unclosed(seen.lot) ?? seen.lot;
+    const lot = this.unclosed(seen.lot) ?? seen.lot;
     const dialog = this.#ask;
     setText('#ask-title', `Ask and step for lot ${lot.lot}`);
     dialog.field('amount').placeholder = fieldAmount(lot.minimum, terms);
@@ -71,7 +71,7 @@ export class Prompts {
   commission(seen) {
     const { terms } = seen;
     const dialog = this.#commission;
-    dialog.open({ lot: this.#unclosed(seen.lot)?.lot ?? '', subject: '', amount: '' }, 'lot', async () => {
+    dialog.open({ lot: this.unclosed(seen.lot)?.lot ?? '', subject: '', amount: '' }, 'lot', async () => {
       const lot = this.#lotNamed(dialog.value('lot'));
       const subject = dialog.value('subject');
       const amount = requireAmount(dialog.value('amount'), terms);
@@ -113,7 +113,7 @@ export class Prompts {
    * The lot itself, or after its hammer the next one.
    * @param {Lot} lot
    */
-  #unclosed(lot) {
+  unclosed(lot) {
     return lot.state === 'closed' ? this.#sale.waiting.at(0) : lot;
   }
 

@@ -33,6 +33,8 @@ export class ActionQueue {
   #note = find('#feedback');
   /** The refusal that the note shows. */
   #refusal = '';
+  /** @type {string | undefined} */
+  #refusalReason;
   #refusalTimer = 0;
 
   get isEmpty() {
@@ -71,6 +73,16 @@ export class ActionQueue {
     this.#refusalTimer = setTimeout(() => showNote(find('#refused'), ''), REFUSAL_KEPT_MS);
   }
 
+  /**
+   * Removes a refusal whose cause has passed.
+   * @param {string} reason
+   */
+  forgetRefusal(reason) {
+    if (!this.#refusal || this.#refusalReason !== reason) return;
+    this.#refusal = '';
+    showNote(this.#note, '', '');
+  }
+
   /** @param {number} length */
   #setLength(length) {
     this.#length = length;
@@ -99,6 +111,7 @@ export class ActionQueue {
   /** @param {unknown} error */
   #refuse(error) {
     const reason = /** @type {{members?: {reason?: string}}} */ (error).members?.reason;
+    this.#refusalReason = reason;
     const dropped = this.#length > 1 ? [`${counted(this.#length - 1, 'later key')} did nothing.`] : [];
     this.#refusal = [REFUSALS[reason ?? ''] ?? sentenceOf(error), ...dropped].join(' ');
     showNote(this.#note, [...this.#done.slice(-1), this.#refusal].join(' '));

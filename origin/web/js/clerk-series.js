@@ -1,7 +1,8 @@
 // Begins the room's next sale, and gives the results of its earlier ones.
 import { saveFile } from './download.js';
 import { FormDialog } from './form-dialog.js';
-import { UNNAMED, counted, dateText } from './lot-text.js';
+import { UNNAMED } from './lot-buyer.js';
+import { counted, dateText } from './lot-text.js';
 import { onClickOf, patch } from './patch.js';
 import { sentenceOf } from './room-requests.js';
 import { cell, figureCell } from './table.js';

@@ -62,7 +62,7 @@ startKeys(desk, {
   g: () => prompts.go(),
   m: notice.write,
   z: notice.togglePause,
-  r: ({ lot }) => edit(lot.lot, 'reserve'),
+  r: ({ lot }) => edit((prompts.unclosed(lot) ?? lot).lot, 'reserve'),
   e: ({ lot }) => edit(lot.lot, 'title'),
   '?': () => find('#help-dialog', HTMLDialogElement).showModal(),
 });

@@ -1,5 +1,6 @@
 // How the pages of a sale word a lot: its estimate, its bidder and its state.
 import { formatAmount } from './amounts.js';
+import { UNNAMED } from './lot-buyer.js';
 import { withUnit } from './lot-units.js';
 import { nameOf } from './room-page.js';
 import { timerText } from './ui.js';
@@ -7,9 +8,9 @@ import { timerText } from './ui.js';
 /** @import { Lot, Sale } from '../sdk/types.js' */
 /** @import { Tone } from './ui.js' */
 
-/** The `leader` of a lot whose bidder in the saleroom has no paddle yet. */
-export const UNNAMED = 'floor';
 export const SOURCES = { online: 'Internet', floor: 'Floor', phone: 'Telephone', max: 'Maximum' };
+/** Beside a price, “Maximum” would read as that bidder’s limit. */
+const LEADING_SOURCES = { ...SOURCES, max: 'Automatic' };
 export const OUTCOMES = { sold: 'Sold', unsold: 'Not sold', withdrawn: 'Withdrawn' };
 /** The last stretch of a timed lot. */
 const CLOSING_MS = 30_000;
@@ -53,7 +54,7 @@ export function isSamePaddle(paddle, typed) {
  * `Internet · Paddle 12`.
  * @param {Lot} lot
  */
-export const leaderText = ({ source, leader }) => joined(source && SOURCES[source], bidderText(leader));
+export const leaderText = ({ source, leader }) => joined(source && LEADING_SOURCES[source], bidderText(leader));
 
 /**
  * `€200–€300`; empty without an estimate.

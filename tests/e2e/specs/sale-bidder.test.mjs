@@ -206,6 +206,35 @@ test('the pages follow the clerk’s ask and step, a lot that goes back, and a b
   await ann.shows({ '#standing': 'You are leading' });
 });
 
+test('a commission bid is quoted without the online fee, and a bid without an answer says so', async (t) => {
+  const { house, ann, floorBid } = await newSale(t, [{}]);
+  const { page } = ann;
+  await house.must('POST', 'lots/1/bids', { source: 'max', subject: '12', amount: cents(100) });
+  await house.must('POST', 'lots/1/open');
+  await ann.shows({ '#cost-total': 'At this price you pay €130' });
+  await page.locator('#details').tap();
+  await ann.shows({ '#max-total': 'You pay at most €130', '#max-step': /the online fee applies/ });
+  await page.getByRole('button', { name: 'Close' }).tap();
+
+  await floorBid('1');
+  await ann.shows({ '#bid[data-state="ready"]': 'Bid €120' });
+  await page.evaluate(() => {
+    const { send } = WebSocket.prototype;
+    const held = [];
+    WebSocket.prototype.send = function hold(message) {
+      held.push(() => send.call(this, message));
+    };
+    window.release = () => {
+      WebSocket.prototype.send = send;
+      for (const sendNow of held) sendNow();
+    };
+  });
+  await page.locator('#bid').tap();
+  await ann.shows({ '#bid-note': /not confirmed yet/ });
+  await page.evaluate(() => window.release());
+  await ann.shows({ '#standing': 'You are leading', '#bid-note': '' });
+});
+
 test('the notice, the pause and the countdown reach the bidder and the board', async (t) => {
   const { house, ann, openBoard } = await newSale(t, [{ images: PHOTOS }, {}]);
   const text = 'Back in <b>five</b> minutes. The silver follows after lunch.';

@@ -249,6 +249,35 @@ test('an unknown paddle gets a question, which a house without a list of bidders
   await clerk.shows({ '#standing-detail': 'Paddle 18' });
 });
 
+test('a late paddle goes to the lot before, and no slip of a key changes a result without a question', async (t) => {
+  const { house, clerk, bidOnline } = await newSale(t, [{}, {}, {}]);
+  await house.must('POST', 'bidders', [{ paddle: '31', name: 'Al Example' }]);
+  await clerk.next('1');
+  await clerk.keys('31\n', /^Enter names a buyer, and no lot is sold yet/);
+  await clerk.takes('f', 100);
+  await clerk.hammer(100);
+  await clerk.next('2');
+  await clerk.keys('31\n', 'Lot 1 goes to Paddle 31.');
+
+  await bidOnline('2', 100);
+  await clerk.reads(100);
+  await clerk.keys('b', /^Not put back: the lot has bids/);
+  await clerk.page.keyboard.type('p');
+  await asks(clerk, 'Pass lot 2?');
+  await clerk.keys('\n', 'Not passed: lot 2 stays open.');
+  await clerk.hammer(100);
+  await clerk.page.keyboard.type('31\n');
+  await asks(clerk, 'Paddle 31 for lot 2?');
+  await clerk.keys('\n', /^No buyer is changed/);
+  await clerk.submit('g', '1');
+  await asks(clerk, 'Reopen lot 1?');
+  await clerk.page.keyboard.press('Enter');
+  await clerk.shows({ '#go-dialog[open] [role="alert"]': 'Lot 1 stays sold.' });
+  const { lots } = await house.must('GET', 'lots');
+  const results = lots.map(({ outcome, leader }) => `${outcome} ${leader}`);
+  assert.deepEqual(results, ['sold 31', 'sold 12', 'null null']);
+});
+
 test('the clerk writes to all, pauses the sale, and counts a lot down', async (t) => {
   const { house, clerk } = await newSale(t, [{ quantity: 12, unit: 'head' }]);
   await clerk.next('1');
@@ -261,6 +290,9 @@ test('the clerk writes to all, pauses the sale, and counts a lot down', async (t
   await clerk.shows({ '#paused:not([hidden])': /paused/, '#notice-text': /five/, '#time-left': 'Paused' });
   await clerk.keys('f', /the sale is paused/);
   await checkPage(clerk, 'paused');
+  await house.must('PUT', 'notice', { text: 'Back in five minutes' });
+  await clerk.shows({ '#feedback': '', '#pause span': 'Pause' });
+  await clerk.keys('z', 'The sale is paused.');
   await clerk.keys('z', /^The sale goes on/);
   await clerk.shows({ '#pause span': 'Pause' });
   await clerk.page.keyboard.type('m');

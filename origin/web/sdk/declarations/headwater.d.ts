@@ -1430,6 +1430,8 @@ export interface Standing {
 	won: boolean;
 	/** Present if all of this client's bids and its maximum on the lot were taken back, so that it is not outbid. */
 	retracted?: true;
+	/** Present if a clerk has left `max`, so that no online fee is due for its bids. */
+	commission?: true;
 }
 /** A `retraction` message. */
 export interface Retraction {

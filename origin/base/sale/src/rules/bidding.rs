@@ -34,13 +34,17 @@ impl StandingBid {
         Self { seq, paddle, amount, source, maximums_channel: None, made_by: None }
     }
 
+    /// A bidder who has not made an internet or commission bid can only have been in the room.
+    pub(super) fn source_of_buyer(&self) -> Source {
+        let is_anothers = self.made_by.as_ref().is_some_and(|maker| *maker != self.paddle);
+        if is_anothers && self.source != Source::Phone { Source::Floor } else { self.source }
+    }
+
     /// `None` for a bid of the house by the first rules.
     pub(super) fn channel(&self) -> Option<Channel> {
-        let is_anothers = self.made_by.as_ref().is_some_and(|maker| *maker != self.paddle);
-        match self.source {
+        match self.source_of_buyer() {
             Source::Floor => Some(Channel::Floor),
             Source::Phone => Some(Channel::Phone),
-            _ if is_anothers => Some(Channel::Floor),
             Source::Online => Some(Channel::Internet),
             Source::Max => self.maximums_channel,
         }

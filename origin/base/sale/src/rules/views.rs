@@ -210,6 +210,9 @@ pub struct Standing {
     /// Neither a bid nor a maximum of the bidder stands any more, so it has not been outbid.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     retracted: bool,
+    /// A clerk has left `max`, so no online fee is due for its bids.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    commission: bool,
 }
 
 /// Tells the house that another bidder leads. Amounts are for one unit.
@@ -293,7 +296,7 @@ impl SaleLot {
             start: prices.start,
             price: highest.map_or(prices.start, |bid| bid.amount),
             leader: self.leader().map(str::to_owned),
-            source: self.winning_bid().map(|bid| bid.source),
+            source: self.winning_bid().map(StandingBid::source_of_buyer),
             bid: highest.map(|bid| bid.seq),
             bids: self.bidding.count,
             minimum,
@@ -322,10 +325,16 @@ impl SaleLot {
 
     pub fn standing_of(&self, paddle: &str) -> Standing {
         let leading = self.leader() == Some(paddle);
-        let max = self.bidding.maximum_of(paddle).map(|maximum| maximum.amount);
-        let won = leading && self.outcome.is_some();
-        let retracted = max.is_none() && !self.bidding.may_have_bid_of(paddle);
-        Standing { sale: self.sale, lot: self.listing.lot.clone(), leading, max, won, retracted }
+        let maximum = self.bidding.maximum_of(paddle);
+        Standing {
+            sale: self.sale,
+            lot: self.listing.lot.clone(),
+            leading,
+            max: maximum.map(|maximum| maximum.amount),
+            won: leading && self.outcome.is_some(),
+            retracted: maximum.is_none() && !self.bidding.may_have_bid_of(paddle),
+            commission: maximum.is_some_and(|own| own.channel == Some(Channel::Commission)),
+        }
     }
 }
 

@@ -214,6 +214,7 @@ fn a_buyer_pays_for_all_units_and_the_fee_only_for_an_own_bid() {
     let buyer = |paddle: &str| edit(Changes { buyer: Some(paddle.into()), ..Changes::default() });
     room.on_lot("1", buyer("7")).unwrap();
     assert_eq!(invoice(room, "1"), json!(["floor", 1_800, 450, 0, 90, 2_340]));
+    assert_eq!(room.lot("1")["source"], "floor");
     room.on_lot("1", buyer("ann")).unwrap();
     assert_eq!(invoice(room, "1"), online);
     room.replayed();
