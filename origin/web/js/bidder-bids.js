@@ -100,6 +100,17 @@ export class Bids {
   }
 
   /**
+   * Whether the bidder's maximum, or their last bid on this page, is the lot's price.
+   * @param {Lot} lot
+   */
+  hasOfferedPrice(lot) {
+    const last = this.receipts?.all.at(-1);
+    const isOfThisSale = (last?.time ?? 0) >= (lot.opens_at ?? Infinity);
+    const isLastBid = isOfThisSale && last?.lot === lot.lot && last.amount === lot.price;
+    return isLastBid || this.maxOf(lot) === lot.price;
+  }
+
+  /**
    * Whether a clerk has left the bidder's maximum.
    * @param {Lot} lot
    */

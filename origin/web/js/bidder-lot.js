@@ -19,14 +19,16 @@ import { find, setText, showNote } from './ui.js';
  * The two lines beside the price.
  * @param {Lot} lot
  * @param {Position} position
+ * @param {boolean} hasTied whether the bidder has offered exactly the price
  */
-function standingLines(lot, position) {
+function standingLines(lot, position, hasTied) {
   if (position === 'won') return ['You won this lot', 'Hammer price'];
   if (lot.outcome) return [OUTCOMES[lot.outcome], lot.outcome === 'sold' ? leaderText(lot) : ''];
   const reserve = lot.reserve_met ? '' : 'Reserve not met';
   if (position === 'leading') return ['You are leading', reserve || counted(lot.bids, 'bid')];
   if (position === 'retracted') return ['Bid taken back', 'by the auctioneer'];
   if (position === 'replaced') return ['The room has this bid', 'Bid again to lead'];
+  if (position === 'outbid' && hasTied) return ['You are outbid', 'An equal bid came first'];
   if (lot.leader === null) return ['Starting price', lot.state === 'open' ? 'No bids yet' : ''];
   return [position === 'outbid' ? 'You are outbid' : 'Current bid', reserve || leaderText(lot)];
 }
@@ -75,11 +77,12 @@ function showCost(owed, lot, terms) {
 /**
  * @param {Lot} lot
  * @param {Sale} terms
- * @param {Position} position
- * @param {boolean} isConnected
+ * @param {{position: Position, hasTied: boolean, isConnected: boolean}} own
  */
-function showBidding(lot, terms, position, isConnected) {
-  const [standing, detail] = isConnected ? standingLines(lot, position) : ['Not connected', 'Last known price'];
+function showBidding(lot, terms, { position, hasTied, isConnected }) {
+  const [standing, detail] = isConnected
+    ? standingLines(lot, position, hasTied)
+    : ['Not connected', 'Last known price'];
   const warning = lot.warning && lot.state === 'open' ? 'Fair warning' : '';
   const hasPrice = !lot.outcome || lot.outcome === 'sold';
   find('#bidding').dataset.position = position ?? '';
@@ -113,7 +116,7 @@ export function showLot(room, sale, bids) {
     // Without a connection, the page cannot know who leads.
     const isCurrent = room.state === 'open';
     const position = isCurrent ? bids.positionIn(lot) : null;
-    showBidding(lot, terms, position, isCurrent);
+    showBidding(lot, terms, { position, hasTied: bids.hasOfferedPrice(lot), isConnected: isCurrent });
 
     const reason = obstacle(lot, room, bids, sale.isPaused);
     const offer = reason ? null : { lot: lot.lot, amount: lot.minimum };

@@ -206,7 +206,7 @@ test('the pages follow the clerk’s ask and step, a lot that goes back, and a b
   await ann.shows({ '#standing': 'You are leading' });
 });
 
-test('a commission bid is quoted without the online fee, and a bid without an answer says so', async (t) => {
+test('a commission bid is quoted without the online fee, and a slow answer and a lost tie are explained', async (t) => {
   const { house, ann, floorBid } = await newSale(t, [{}]);
   const { page } = ann;
   await house.must('POST', 'lots/1/bids', { source: 'max', subject: '12', amount: cents(100) });
@@ -233,6 +233,11 @@ test('a commission bid is quoted without the online fee, and a bid without an an
   await ann.shows({ '#bid-note': /not confirmed yet/ });
   await page.evaluate(() => window.release());
   await ann.shows({ '#standing': 'You are leading', '#bid-note': '' });
+
+  await house.must('POST', 'lots/1/bids', { source: 'max', subject: '77', amount: cents(140) });
+  await ann.shows({ '#bid[data-state="ready"]': 'Bid €140' });
+  await page.locator('#bid').tap();
+  await ann.shows({ '#price': '€140', '#standing-detail': 'An equal bid came first' });
 });
 
 test('the notice, the pause and the countdown reach the bidder and the board', async (t) => {
