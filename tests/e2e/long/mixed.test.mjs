@@ -4,8 +4,10 @@ import { test } from 'node:test';
 import { publishRtmp } from '../lib/encoders.mjs';
 import { post, publishCamera, segmentWith } from '../lib/match.mjs';
 import { BINARY, startNode } from '../lib/node.mjs';
+import { must } from '../lib/operator.mjs';
+import { Program } from '../lib/processes.mjs';
 import { Caller, SECRET } from '../lib/sale-api.mjs';
-import { download } from '../lib/services.mjs';
+import { download, serve } from '../lib/services.mjs';
 import { until } from '../lib/wait.mjs';
 
 const STREAM = 'match/main';
@@ -67,4 +69,20 @@ test('an old relay takes bids in a sale with the new rules, and passes on a paus
   assert.equal((await bidder.send(maximum)).reason, 'paused');
   await clerk.must('DELETE', 'notice');
   assert.equal((await bidder.send(maximum)).amount, 25_500);
+});
+
+test('an old relay reports its viewers to a stored webhook that also names a new event', async (t) => {
+  const { origin, relay } = await startPair(t, MIXES[0]);
+  const hook = await serve(() => ({}));
+  t.after(hook.stop);
+  const webhook = { url: hook.url, events: ['bidder.outbid', 'session.started'] };
+  await must(origin, null, 'PUT settings/webhooks/shop', webhook);
+  const camera = publishCamera(origin, STREAM);
+  t.after(() => camera.kill());
+  await segmentWith(relay, STREAM, []);
+  const address = `srt://127.0.0.1:${relay.ports.srt}?streamid=read:${STREAM}`;
+  const viewer = new Program('mixed-viewer', 'ffmpeg', ['-nostdin', '-i', address, '-c', 'copy', '-f', 'null', '-']);
+  t.after(() => viewer.kill());
+  const isViewer = ({ body }) => JSON.parse(body).session.role === 'viewer';
+  await until('the webhook hears of the viewer', () => hook.requests.some(isViewer));
 });

@@ -100,7 +100,11 @@ impl List for Webhook {
     }
 
     fn for_relays(&self) -> Option<Self> {
-        Some(Self { url: None, secret: None, ..self.clone() })
+        let events: Vec<_> =
+            self.events.iter().filter(|event| event.is_for_relays()).cloned().collect();
+        // An empty list would mean all events.
+        let has_lost_all = events.is_empty() && !self.events.is_empty();
+        (!has_lost_all).then(|| Self { url: None, secret: None, events, ..self.clone() })
     }
 }
 
@@ -125,6 +129,11 @@ impl EventName {
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
+    }
+
+    /// Only origins report `bidder.outbid`, and an older relay refuses a webhook that names it.
+    fn is_for_relays(&self) -> bool {
+        self.0 != "bidder.outbid"
     }
 }
 

@@ -35,3 +35,17 @@ fn a_relay_gets_a_stored_webhooks_filters_but_not_its_url_or_secret() {
         json!({ "url": null, "secret": null, "events": ["session.ended"], "streams": ["sale/*"] })
     );
 }
+
+#[test]
+fn a_relay_gets_no_event_name_that_an_older_one_would_refuse() {
+    let events_for_relays = |events: &str| {
+        let text = format!("[[webhooks]]\nurl = 'https://a'\nevents = [{events}]");
+        let tree = Tree::parse(&[SCHEMA], &text).unwrap();
+        let for_relays = tree.list::<Webhook>()[0].for_relays()?;
+        Some(json::whole(&for_relays)["events"].clone())
+    };
+    let both = "'bidder.outbid', 'session.ended'";
+    assert_eq!(events_for_relays(both), Some(json!(["session.ended"])));
+    assert_eq!(events_for_relays("'bidder.outbid'"), None);
+    assert_eq!(events_for_relays(""), Some(json!([])));
+}
