@@ -41,6 +41,12 @@ test('a lossy link keeps its buffer', () => {
   );
 });
 
+test('a narrow link gets no second connection until it has widened', () => {
+  const backlog = new AudioBacklog();
+  const isDue = (second) => backlog.isDue(second * 1000, 2000, { received: second * 80, lost: 70 }, second < 30);
+  assert.deepEqual([...Array(40).keys()].filter(isDue), [30]);
+});
+
 test('replacements become rare while they do not help, and prompt again after a quiet time', () => {
   assert.deepEqual(
     dueSeconds(250, () => 2000),

@@ -24,8 +24,9 @@ export class AudioBacklog {
    * @param {number} at
    * @param {number | null} excessMs the audio buffer less the target latency; null if no audio was played
    * @param {{lost?: number | null, received?: number | null}} packets the connection's totals
+   * @param {boolean} [isLinkNarrow] such a link loses nothing while the node spares it, but has no room either
    */
-  isDue(at, excessMs, packets) {
+  isDue(at, excessMs, packets, isLinkNarrow) {
     const now = { at, lost: packets.lost ?? 0, received: packets.received ?? 0 };
     const isExcessive = (excessMs ?? 0) > EXCESS_MS;
     this.#began = isExcessive ? (this.#began ?? now) : null;
@@ -34,7 +35,7 @@ export class AudioBacklog {
     this.#began = now;
     const { until, lengthMs } = this.#pause;
     const isLossy = now.lost - began.lost >= LOSS_MAX * (now.received - began.received);
-    if (at < until || isLossy) return false;
+    if (at < until || isLossy || isLinkNarrow) return false;
     const nextMs = at - until < lengthMs ? Math.min(2 * lengthMs, PAUSE_MS.longest) : PAUSE_MS.first;
     this.#pause = { until: at + nextMs, lengthMs: nextMs };
     return true;

@@ -7,6 +7,8 @@ import { codecOf, pathOf } from './session.js';
 const NO_PACKETS_MS = 2500;
 /** Packets without delta frames for this long mean that a lossy link delivers only keyframes. */
 const KEYFRAMES_ONLY_MS = 3000;
+/** A link counts as narrow for this long after its video has stood still. */
+const NARROW_MS = 5000;
 /** About a second of audio. Video may start slightly later. */
 const AUDIO_ONLY_PACKETS = 50;
 /** The bitrate is the mean of this many measurements, 4 s, since keyframes have most of the bytes. */
@@ -18,12 +20,15 @@ export class WebRtcStats {
    * @type {number | null}
    */
   audioBufferMs = null;
+  /** Whether the node seems to leave out frames for the link's sake: packets were lost, and the video keeps stopping. */
+  isLinkNarrow = false;
   #audio = { buffered: 0, emitted: 0 };
   #pc;
-  /** @type {Record<'at' | 'bytes' | 'frames' | 'deltas' | 'buffered' | 'emitted' | 'packets', number>[]} */
+  /** @type {Record<'at' | 'bytes' | 'frames' | 'deltas' | 'freezes' | 'buffered' | 'emitted' | 'packets', number>[]} */
   #samples = [];
   #packetAt = performance.now();
   #deltaAt = performance.now();
+  #stoppedAt = -Infinity;
 
   /** @param {RTCPeerConnection} pc */
   constructor(pc) {
@@ -54,6 +59,7 @@ export class WebRtcStats {
       bytes: (video?.bytesReceived ?? 0) + (audio?.bytesReceived ?? 0),
       frames,
       deltas: frames - (video?.keyFramesDecoded ?? 0),
+      freezes: video?.freezeCount ?? 0,
       buffered: (video ?? audio)?.jitterBufferDelay ?? 0,
       emitted: (video ?? audio)?.jitterBufferEmittedCount ?? 0,
       packets: (video?.packetsReceived ?? 0) + (audio?.packetsReceived ?? 0),
@@ -66,6 +72,8 @@ export class WebRtcStats {
     const isSilent = now.at - this.#packetAt > NO_PACKETS_MS;
     // A static screen can also be nothing but keyframes for a while.
     const isLossy = (video?.packetsLost ?? 0) > 0 || (video?.nackCount ?? 0) > 0;
+    if (frames === previous.frames || now.freezes !== previous.freezes) this.#stoppedAt = now.at;
+    this.isLinkNarrow = isLossy && now.at - this.#stoppedAt < NARROW_MS;
     const seconds = (now.at - previous.at) / 1000;
     const emitted = now.emitted - previous.emitted;
     const rtt = pathOf(report).currentRoundTripTime;

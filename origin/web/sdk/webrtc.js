@@ -256,7 +256,7 @@ export class WebRtcEngine {
     }
     const measured = await stats.measure();
     const excessMs = stats.audioBufferMs === null ? null : stats.audioBufferMs - (status.targetMs ?? 0);
-    if (this.#backlog.isDue(performance.now(), excessMs, measured.stats)) this.#renew?.();
+    if (this.#backlog.isDue(performance.now(), excessMs, measured.stats, stats.isLinkNarrow)) this.#renew?.();
     return measured;
   }
 
