@@ -1,6 +1,8 @@
 //! Socket-free workloads of the hot paths, for benchmarks and instruction counts.
 #![allow(clippy::disallowed_methods, reason = "an origin for virtual time")]
 
+mod ingest;
+
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
@@ -18,6 +20,8 @@ use headwater_media::{
     TrackConfig, TrackName, TrackWriter, WallTime,
 };
 use http::Request;
+
+pub use self::ingest::Ingest;
 
 /// Frame size for 2.5 Mb/s at 30 fps.
 pub const FRAME_BYTES: usize = 10_416;

@@ -3,7 +3,7 @@
 # Unlike time, the count does not depend on load.
 
 GUARD_BASELINE=tests/guard/baseline.tsv
-GUARD_PATHS=(packet part playlist)
+GUARD_PATHS=(ingest packet part playlist)
 GUARD_TOLERANCE_PERCENT=10
 
 describe guard --record '15 s' \
@@ -36,6 +36,7 @@ instructions_per_unit() {
 
 instructions_of() {
   case $1 in
+    ingest) instructions_per_unit ingest 600 1 ;;
     packet) instructions_per_unit packet 20 $((16 * 9)) ;;
     part) instructions_per_unit part 20 1 ;;
     playlist) instructions_per_unit playlist 100 1 ;;

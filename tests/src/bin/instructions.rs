@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use anyhow::{Context as _, bail};
 use headwater_sfu::bench::Fanout;
-use headwater_tests::paths::{FRAME_BYTES, PAYLOAD_BYTES, Parts, PlaylistRequests};
+use headwater_tests::paths::{FRAME_BYTES, Ingest, PAYLOAD_BYTES, Parts, PlaylistRequests};
 
 /// valgrind counts only inside this function. The setup's count varies, since the cryptography
 /// library gathers entropy from the CPU's timing.
@@ -24,6 +24,12 @@ fn main() -> anyhow::Result<()> {
     let path = arguments.next().context("usage: instructions PATH TIMES")?;
     let times: usize = arguments.next().context("usage: instructions PATH TIMES")?.parse()?;
     match path.as_str() {
+        // A video frame and its audio, from a publisher to the bus.
+        "ingest" => {
+            let runtime = tokio::runtime::Builder::new_current_thread().build()?;
+            let mut ingest = runtime.block_on(Ingest::new())?;
+            counted(times, || ingest.frame())
+        }
         // One frame of nine packets, sent to sixteen viewers.
         "packet" => {
             let packets = FRAME_BYTES.div_ceil(PAYLOAD_BYTES);
@@ -40,6 +46,6 @@ fn main() -> anyhow::Result<()> {
             let requests = PlaylistRequests::new()?;
             counted(times, || Ok(requests.one()))
         }
-        other => bail!("unknown path '{other}': use packet, part or playlist"),
+        other => bail!("unknown path '{other}': use ingest, packet, part or playlist"),
     }
 }
