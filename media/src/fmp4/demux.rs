@@ -1,5 +1,7 @@
 //! Reads the fragmented MP4 of other packagers into frames (ISO/IEC 14496-12 §8.8).
 
+pub(super) mod file;
+
 use bytes::{Buf as _, Bytes};
 
 use super::boxes::{children, find};

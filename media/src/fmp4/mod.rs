@@ -30,6 +30,8 @@ use thiserror::Error;
 use crate::codec::CodecError;
 use crate::time::ClockRate;
 
+#[doc(hidden)]
+pub use demux::file::{FileTrack, read_file};
 pub use demux::{DemuxedTrack, Demuxer, TrackContent};
 #[doc(hidden)]
 pub use fragment::empty_fragment;
