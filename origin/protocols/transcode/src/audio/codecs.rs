@@ -253,7 +253,7 @@ impl Decoder {
             return Ok(());
         }
         if self.resampler.as_ref().is_none_or(|resampler| resampler.from != rate) {
-            self.resampler = Some(RateConverter::new(rate, self.channels)?);
+            self.resampler = Some(RateConverter::new((rate, RATE), self.channels)?);
         }
         match &mut self.resampler {
             Some(resampler) => resampler.run(from, to),
@@ -273,7 +273,7 @@ fn opus_channels(channels: usize) -> (opus::Channels, usize) {
 
 /// Downmixes to mono or stereo with the weights of ITU-R BS.775-3 (Annex 4) minus 3 dB, and clips.
 /// Dividing by the channel count instead would make centre-only speech too quiet.
-fn downmix(from: &[&[f32]], to: &mut Planes) {
+pub(super) fn downmix(from: &[&[f32]], to: &mut Planes) {
     let from = from.get(..from.len().min(CHANNELS_MAX)).unwrap_or(from);
     let samples = from.first().map_or(0, |plane| plane.len());
     let outputs = to.len();
@@ -314,21 +314,21 @@ fn weight(inputs: usize, input: usize, outputs: usize, output: usize) -> f32 {
     }
 }
 
-/// Resamples to [`RATE`].
-struct RateConverter {
+/// Resamples from one rate to another.
+pub(super) struct RateConverter {
     from: u32,
     fft: Fft<f32>,
     waiting: Planes,
 }
 
 impl RateConverter {
-    fn new(from: u32, channels: usize) -> Result<Self, CodecFailure> {
-        let fft = Fft::new(from as usize, RATE as usize, RESAMPLE_STEP, channels, FixedSync::Input)
+    pub(super) fn new((from, to): (u32, u32), channels: usize) -> Result<Self, CodecFailure> {
+        let fft = Fft::new(from as usize, to as usize, RESAMPLE_STEP, channels, FixedSync::Input)
             .map_err(|error| CodecFailure::Resample(error.to_string()))?;
         Ok(Self { from, fft, waiting: vec![Vec::new(); channels] })
     }
 
-    fn run(&mut self, from: Planes, to: &mut Planes) -> Result<(), CodecFailure> {
+    pub(super) fn run(&mut self, from: Planes, to: &mut Planes) -> Result<(), CodecFailure> {
         for (plane, mut samples) in self.waiting.iter_mut().zip(from) {
             plane.append(&mut samples);
         }
@@ -376,6 +376,16 @@ impl Encoder {
         channels: usize,
         bitrate_bps: u32,
     ) -> Result<Self, CodecFailure> {
+        Self::at_rate(target, RATE, channels, bitrate_bps)
+    }
+
+    /// For samples at another `rate`, which only AAC can have.
+    pub(super) fn at_rate(
+        target: AudioTarget,
+        rate: u32,
+        channels: usize,
+        bitrate_bps: u32,
+    ) -> Result<Self, CodecFailure> {
         let inner = match target {
             AudioTarget::Opus => {
                 let (layout, _) = opus_channels(channels);
@@ -388,7 +398,7 @@ impl Encoder {
             }
             AudioTarget::Aac => {
                 let options = syom::EncodeOptions::raw().with_bitrate_bps(bitrate_bps);
-                let encoder = Box::new(syom::Encoder::new(RATE, channels, &options)?);
+                let encoder = Box::new(syom::Encoder::new(rate, channels, &options)?);
                 AnyEncoder::Aac { encoder }
             }
         };

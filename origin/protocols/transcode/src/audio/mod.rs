@@ -8,6 +8,7 @@ mod codecs;
 mod converter;
 mod pcm;
 mod recode;
+pub(crate) mod soundtrack;
 
 use std::collections::HashMap;
 use std::sync::Arc;

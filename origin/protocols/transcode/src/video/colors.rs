@@ -83,6 +83,16 @@ impl Colors {
         }
     }
 
+    /// In the limited range.
+    pub(super) fn bt_709() -> Self {
+        Self {
+            full_range: false,
+            matrix: look_up(&MATRICES, None, BT_709),
+            primaries: look_up(&PRIMARIES, None, BT_709),
+            transfer: look_up(&TRANSFERS, None, BT_709),
+        }
+    }
+
     /// ffmpeg's name of the range.
     pub(super) fn range_name(self) -> &'static str {
         if self.full_range { "pc" } else { "tv" }

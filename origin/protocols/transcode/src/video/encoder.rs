@@ -3,7 +3,8 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use headwater_media::{PlannedRendition, TrackConfig};
+use headwater_media::codec::Resolution;
+use headwater_media::{ClockRate, PlannedRendition, TrackConfig};
 use openh264::OpenH264API;
 use openh264::encoder::{
     BitRate, Complexity, EncoderConfig, FrameRate, Level, Profile, QpRange, RateControlMode,
@@ -11,6 +12,7 @@ use openh264::encoder::{
 
 use super::colors::Colors;
 use super::ffmpeg::{Ffmpeg, Input};
+use super::ladder::BITS_PER_PIXEL;
 use super::raw_frame::RawFrame;
 use super::{BUILT_IN_ENCODER, TranscodeError, VideoOptions};
 
@@ -19,6 +21,8 @@ use super::{BUILT_IN_ENCODER, TranscodeError, VideoOptions};
 const KEYFRAME_TICKS: i64 = 1 << 14;
 /// The range of the quantizer. No frame may be skipped, so only its upper end can hold the bitrate.
 const QP: (u8, u8) = (12, 51);
+/// Text stays sharp, and a photo takes about one bit a pixel.
+const STILL_QP: u8 = 26;
 
 /// Pixels per second that x264 encodes on one thread. More threads cut each frame into slices, which
 /// costs CPU and bits.
@@ -52,19 +56,42 @@ impl Encoder {
         let config = EncoderConfig::new()
             .max_frame_rate(FrameRate::from_hz(planned_fps as f32))
             .bitrate(BitRate::from_bps(plan.bitrate / fps * planned_fps))
-            .rate_control_mode(RateControlMode::Bitrate)
-            .profile(Profile::Baseline)
+            .qp(QpRange::new(QP.0, QP.1))
             .level(match plan.level() {
                 31 => Level::Level_3_1,
                 32 => Level::Level_3_2,
                 42 => Level::Level_4_2,
                 _ => Level::Level_5_2,
-            })
+            });
+        Self::built_in(config, colors)
+    }
+
+    /// The built-in encoder, at the level that it needs. A still has a constant quality, since it
+    /// would else grow sharper after each keyframe.
+    pub(super) fn for_clip(
+        size: Resolution,
+        frame_ticks: u32,
+        colors: Colors,
+        is_still: bool,
+    ) -> Result<Self, TranscodeError> {
+        let fps = ClockRate::VIDEO.hz() as f32 / frame_ticks.max(1) as f32;
+        let bitrate = (f64::from(size.width * size.height) * BITS_PER_PIXEL) as u32;
+        let (finest, coarsest) = if is_still { (STILL_QP, STILL_QP) } else { QP };
+        let config = EncoderConfig::new()
+            .max_frame_rate(FrameRate::from_hz(fps))
+            .bitrate(BitRate::from_bps(bitrate))
+            .qp(QpRange::new(finest, coarsest));
+        Self::built_in(config, colors)
+    }
+
+    fn built_in(config: EncoderConfig, colors: Colors) -> Result<Self, TranscodeError> {
+        let config = config
+            .rate_control_mode(RateControlMode::Bitrate)
+            .profile(Profile::Baseline)
             .vui(colors.vui())
             // A sixth less CPU than `Medium`, for 0.01 dB.
             .complexity(Complexity::Low)
             .skip_frames(false)
-            .qp(QpRange::new(QP.0, QP.1))
             .scene_change_detect(false)
             .num_threads(1);
         let mut encoder =

@@ -12,7 +12,7 @@ const BITRATES: RangeInclusive<f64> = 30e3..=50e6;
 /// The sides that openh264 encodes.
 const SIDES: RangeInclusive<u32> = 16..=3_840;
 /// The default bitrate in bits per second and pixel: 2.4 Mb/s for 720p.
-const BITS_PER_PIXEL: f64 = 2.6;
+pub(super) const BITS_PER_PIXEL: f64 = 2.6;
 /// The default bitrate is this much higher above [`HIGH_FRAME_RATE`], and for a repair, which stands
 /// in for the source.
 const EXTRA: f64 = 1.5;

@@ -4,6 +4,8 @@
 //! The owner plans them (`supervisor`) and transcodes those that viewers request. One thread decodes
 //! the source (`decoding`), and one per rendition scales and encodes (`encoding`).
 
+#[doc(hidden)]
+pub mod clip;
 mod colors;
 mod decoder;
 mod decoding;

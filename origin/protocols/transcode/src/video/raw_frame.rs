@@ -14,7 +14,7 @@ pub(super) struct RawFrame {
 }
 
 /// The width and height of each plane.
-fn plane_sizes(Resolution { width, height }: Resolution) -> [Size; 3] {
+pub(super) fn plane_sizes(Resolution { width, height }: Resolution) -> [Size; 3] {
     let (width, height) = (width as usize, height as usize);
     [(width, height), (width / 2, height / 2), (width / 2, height / 2)]
 }
@@ -64,7 +64,11 @@ impl RawFrame {
         &self.data
     }
 
-    fn planes(&self) -> [&[u8]; 3] {
+    pub(super) fn size(&self) -> Resolution {
+        self.size
+    }
+
+    pub(super) fn planes(&self) -> [&[u8]; 3] {
         let (luma, chroma) = self.data.split_at(luma_bytes(self.size));
         let (blue, red) = chroma.split_at(chroma.len() / 2);
         [luma, blue, red]
