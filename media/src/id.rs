@@ -208,6 +208,13 @@ impl SessionId {
         Self(u128::from_be_bytes(bytes))
     }
 
+    /// Reverses [`Self::from_random`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn to_bytes(self) -> [u8; 16] {
+        self.0.to_be_bytes()
+    }
+
     /// The id with the low 16 bits of the number of the node that has the session. 112 bits stay random.
     #[doc(hidden)]
     #[must_use]

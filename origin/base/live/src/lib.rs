@@ -9,6 +9,8 @@ pub mod clock;
 mod deprecated;
 #[doc(hidden)]
 pub mod events;
+#[doc(hidden)]
+pub mod fallback;
 pub mod ingest;
 pub mod layers;
 pub mod listen;

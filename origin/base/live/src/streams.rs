@@ -2,6 +2,7 @@
 
 mod admission;
 mod events;
+mod fallback;
 mod published;
 mod remote;
 mod standby;

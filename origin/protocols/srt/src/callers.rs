@@ -72,7 +72,7 @@ pub(super) fn parse_request(
                 Some(silence) => silence < DEFAULT_STREAM_TAKEOVER_AFTER,
                 None => streams.is_published_elsewhere(stream),
             };
-            if is_live {
+            if is_live && !streams.is_on_fallback(stream) {
                 let detail =
                     format!("{stream} is already live: to play it, set streamid=read:{stream}");
                 return Err(Refusal::new(409, detail));

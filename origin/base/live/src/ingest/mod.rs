@@ -7,6 +7,7 @@ mod cue;
 mod pause_buffer;
 mod publisher;
 mod source_clock;
+mod takeover;
 mod timeline;
 mod types;
 
@@ -18,4 +19,5 @@ pub use types::{EndReason, IngestOptions, PushError, RawFrame, TrackId};
 
 pub(crate) use self::cue::CueObserver;
 pub use self::cue::PlacedCue;
+pub(crate) use self::takeover::Takeover;
 pub use crate::ownership::InheritedTiming;

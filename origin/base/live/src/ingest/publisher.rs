@@ -15,6 +15,7 @@ use tokio_util::sync::CancellationToken;
 use super::core::{NO_PARAMETER_SETS, StreamCore};
 use super::cue::{CueObserver, PlacedCue};
 use super::pause_buffer::{PauseBuffer, Step};
+use super::takeover::Takeover;
 use super::types::{EndReason, PushError, RawFrame, TrackId};
 use crate::events::{EventReceipt, EventRefusal, When};
 use crate::ownership::PauseDetector;
@@ -43,6 +44,8 @@ pub struct Publisher {
     last_request: Option<WallTime>,
     last_viewer_request: Option<WallTime>,
     pub(crate) on_cue: Option<CueObserver>,
+    /// While a fallback has the stream. `core` is then one that no viewer can find.
+    takeover: Option<Arc<Takeover>>,
 }
 
 /// A handle that ends a publisher's session, and reports why it ended.
@@ -94,6 +97,7 @@ impl Publisher {
             last_request: None,
             last_viewer_request: None,
             on_cue: None,
+            takeover: None,
         };
         (publisher, control)
     }
@@ -134,7 +138,7 @@ impl Publisher {
         self.add(MediaKind::Video, Some((of, size)))
     }
 
-    fn add(
+    pub(super) fn add(
         &mut self,
         kind: MediaKind,
         layer: Option<(TrackId, Resolution)>,
@@ -149,6 +153,9 @@ impl Publisher {
         drop(core);
         // Clear the labels of the previous publisher.
         self.label(id, Labels::default());
+        if let Some(takeover) = &self.takeover {
+            takeover.add_track(id, (kind, layer))?;
+        }
         Ok(id)
     }
 
@@ -171,6 +178,10 @@ impl Publisher {
             let text = "the video is interlaced and has B-frames, so LL-HLS players show combing: \
                         set the encoder to progressive (ffmpeg: -vf yadif, without -flags +ildct+ilme)";
             self.warn("interlaced", text);
+        }
+        if let Some(takeover) = &self.takeover {
+            self.core.lock().configure(self.epoch, track, codec.clone())?;
+            return takeover.configure(track, codec);
         }
         if !self.buffer.is_empty() {
             self.buffer.configure(track, codec);
@@ -206,6 +217,9 @@ impl Publisher {
         now: WallTime,
     ) -> Result<(), PushError> {
         self.alive()?;
+        if self.takeover.is_some() {
+            return self.push_while_waiting(track, frame, arrival, now);
+        }
         if self.pause_detector.is_late(now) {
             self.buffer.push(track, frame, arrival);
             return Ok(());
@@ -371,6 +385,59 @@ impl Publisher {
     #[must_use]
     pub fn control(&self) -> PublisherControl {
         self.control.clone()
+    }
+}
+
+/// The time before a publisher takes over from a fallback.
+impl Publisher {
+    pub(crate) fn core(&self) -> &Arc<Mutex<StreamCore>> {
+        &self.core
+    }
+
+    /// Begins that time. The token is cancelled if the publisher leaves during it.
+    pub(crate) fn wait_for_takeover(&mut self) -> (Arc<Takeover>, CancellationToken) {
+        let left = CancellationToken::new();
+        let (on_leave, leaves) = (self.on_leave.take(), left.clone());
+        self.on_leave = Some(Box::new(move || {
+            leaves.cancel();
+            on_leave.into_iter().for_each(|on_leave| on_leave());
+        }));
+        (Arc::clone(self.takeover.insert(Arc::default())), left)
+    }
+
+    #[cold]
+    fn push_while_waiting(
+        &mut self,
+        track: TrackId,
+        frame: RawFrame,
+        arrival: WallTime,
+        now: WallTime,
+    ) -> Result<(), PushError> {
+        let Some(takeover) = self.takeover.clone() else { return Err(PushError::NoTrack) };
+        if let Some(successor) = takeover.take_successor() {
+            self.continue_as(successor);
+            return self.push_received(track, frame, arrival, now);
+        }
+        self.forward(track, frame.clone(), arrival)?;
+        let has_begun = self.broadcast.tracks().iter().any(|track| track.newest().is_some());
+        takeover.push((track, frame), (arrival, now), has_begun)
+    }
+
+    fn continue_as(&mut self, successor: Self) {
+        let mut waiting = std::mem::replace(self, successor);
+        // It has not left.
+        waiting.on_leave = None;
+        self.take_declarations(&waiting.core.lock());
+        for (key, text) in std::mem::take(&mut waiting.left_out) {
+            self.leave_out(key, text);
+        }
+    }
+
+    /// Takes the labels, warnings and other declarations of the session that has waited.
+    pub(super) fn take_declarations(&self, waiting: &StreamCore) {
+        self.core.lock().take_declarations(self.epoch, waiting);
+        let tracks = (0..).map(TrackId).map_while(|id| Some((id, waiting.track(id)?)));
+        tracks.for_each(|(id, track)| self.label(id, (*track.labels()).clone()));
     }
 }
 

@@ -16,6 +16,7 @@ use super::published::Published;
 use super::table::Stream;
 use super::transcoded::{TRANSCODED_TRACKS, TranscodedTracks};
 use super::{Policy, PublishError, Shared, Streams};
+use crate::fallback::is_fallback;
 use crate::ingest::{EndReason, Publisher, PublisherControl, StreamCore, first_group_for_unknown};
 use crate::ownership::{ClaimError, Granted, InheritedTiming, OwnerUpdate, PublishRequest};
 use crate::sessions::{SessionHandle, SessionRef};
@@ -59,7 +60,11 @@ impl Streams {
         name: &StreamName,
         session: &SessionHandle,
     ) -> Result<Publisher, PublishError> {
-        self.claim_and_start(self.request(name, session.id())?, &session.reference(), false).await
+        let request = self.request(name, session.id())?;
+        if self.is_on_fallback(name) {
+            return Ok(self.publish_after_fallback(name, session.reference()));
+        }
+        self.claim_and_start(request, &session.reference(), false).await
     }
 
     /// A publisher that `was_standby` continues another node's timeline too.
@@ -72,6 +77,9 @@ impl Streams {
         let name = &request.stream.clone();
         let _pending = self.shared.table.read(name, Published::pending_claim);
         let granted = self.claim(request).await.inspect_err(|error| {
+            if is_fallback(session.id) {
+                return;
+            }
             count_refusal(match error {
                 ClaimError::Busy { .. } => "busy",
                 ClaimError::NoQuorum => "no_quorum",
@@ -95,14 +103,17 @@ impl Streams {
         // Read first: a slot acquired for this very name after the lookup must not count against
         // it.
         let used = self.shared.table.used_slots();
-        match self.shared.table.read(name, |stream| stream.silence(now)) {
+        let silence = |stream: &Published| stream.silence(now).filter(|_| !stream.is_on_fallback());
+        match self.shared.table.read(name, silence) {
             Some(Some(silence)) if replace || silence >= options.takeover_after => {
                 Ok(Admission::GivesWay)
             }
             Some(Some(_)) => Err(busy(name)),
             None if used >= options.streams_max => Err(too_many_streams(used)),
             // Under `Reject` the claim itself reports a publisher on another node.
-            _ if replace && self.is_published_elsewhere(name) => Ok(Admission::GivesWay),
+            _ if replace && self.is_published_elsewhere(name) && !self.is_on_fallback(name) => {
+                Ok(Admission::GivesWay)
+            }
             _ => Ok(Admission::Free),
         }
     }
@@ -124,7 +135,7 @@ impl Streams {
     }
 
     /// Checks the node's own limits and policy, and builds the request for the cluster.
-    fn request(
+    pub(super) fn request(
         &self,
         name: &StreamName,
         session: SessionId,
@@ -148,7 +159,8 @@ impl Streams {
         PublishRequest {
             stream: name.clone(),
             session,
-            takeover,
+            takeover: takeover
+                || self.shared.table.read(name, Published::is_on_fallback) == Some(true),
             takeover_after: options.takeover_after,
             left: self.shared.table.read(name, waiting).flatten(),
             floor: first_group_for_unknown(self.shared.clock.now()),

@@ -14,6 +14,7 @@ use headwater_cluster::command::{
 use headwater_cluster::id::NodeId;
 use headwater_cluster::state::{NodeRecord, Owner, Publisher, StreamRecord};
 use headwater_cluster::view::View;
+use headwater_live::fallback::is_fallback;
 use headwater_live::ingest::RECONNECT_GROUPS_MAX;
 use headwater_live::ownership::{ClaimError, Granted, OwnerUpdate, Ownership, PublishRequest};
 use headwater_live::streams::Streams;
@@ -138,6 +139,13 @@ impl Clustered {
         silence.is_some_and(|silence| silence >= ask.takeover_after)
     }
 
+    /// Whether the stream is busy with a fallback that has claimed it just before this publisher.
+    async fn has_lost_to_fallback(&self, ask: &PublishRequest) -> bool {
+        // The refusal may have overtaken this node's view.
+        let is_current = self.cluster.linearizable().await.is_ok();
+        is_current && replaces_fallback(&self.cluster.view().borrow(), ask)
+    }
+
     /// Proposes the updates of `queue` until it closes, and reports extended reservations and lost
     /// streams to `streams`.
     pub async fn run(cluster: Cluster, streams: Streams, mut queue: NewsQueue) {
@@ -207,6 +215,14 @@ fn extended(streams: &Streams, wanted: &[Extension], answer: Answer) {
     }
 }
 
+/// A fallback gives way to any publisher, whatever the policy.
+fn replaces_fallback(view: &View, ask: &PublishRequest) -> bool {
+    let is_on_fallback = |record: &Arc<StreamRecord>| {
+        record.publisher == Publisher::Live && is_fallback(record.session)
+    };
+    !is_fallback(ask.session) && view.stream(&ask.stream).is_some_and(is_on_fallback)
+}
+
 /// Whether the next publisher continues the stream's group numbers.
 ///
 /// Not after the stream was ended: its owner may have been partitioned and have published beyond
@@ -262,18 +278,20 @@ impl Ownership for Clustered {
         let view = self.cluster.view().borrow().clone();
         let record = view.stream(&ask.stream).filter(|record| continues_numbering(record, &view));
         let first_group = record.map_or(ask.floor, |record| self.first_after(record));
+        let takeover = ask.takeover || replaces_fallback(&view, &ask);
         drop(view);
         let mut request = ClaimRequest {
             stream: ask.stream.clone(),
             node: self.cluster.node(),
             incarnation: self.cluster.incarnation(),
             session: ask.session,
-            takeover: ask.takeover,
+            takeover,
             first_group,
         };
         let mut claimed = self.cluster.claim(request.clone()).await;
         if let Err(cluster::ClaimError::Refused(Refusal::Busy { owner })) = claimed
-            && self.is_silent(owner, &ask).await
+            && !is_fallback(ask.session)
+            && (self.has_lost_to_fallback(&ask).await || self.is_silent(owner, &ask).await)
         {
             request.takeover = true;
             claimed = self.cluster.claim(request).await;

@@ -4,9 +4,11 @@
 //! A gap is a group number without frames. Empty groups mark where gaps end, so that every node
 //! lists the same gaps at the same time.
 
+use std::time::Duration;
+
 use headwater_media::bus::WriteError;
 use headwater_media::{
-    ClockRate, DiscontinuitySeq, GroupHeader, GroupSeq, MediaTime, TrackWriter, WallTime,
+    ClockRate, DiscontinuitySeq, Epoch, GroupHeader, GroupSeq, MediaTime, TrackWriter, WallTime,
 };
 
 use super::{Numbering, StreamCore};
@@ -81,6 +83,22 @@ impl StreamCore {
         let target = i64::from(self.target.settled_s()?) * 1_000_000;
         let end = self.end_micros().filter(|_| self.epoch.0 > 0 || was_standby)?;
         Some(ResumePoint { end, in_gap: self.gap_markers > 0, target, discontinuity, was_standby })
+    }
+
+    /// Fixes the target duration, unless it is fixed already.
+    pub(crate) fn settle_target_duration(&mut self, target: Duration) {
+        self.target.settle(i64::try_from(target.as_micros()).unwrap_or(i64::MAX));
+    }
+
+    /// Takes what the publisher of `epoch` has declared to `waiting`, while a fallback had this stream.
+    pub(crate) fn take_declarations(&mut self, epoch: Epoch, waiting: &Self) {
+        let (Some(session), Some(declared)) = (self.session(epoch), &waiting.session) else {
+            return;
+        };
+        session.keyframes_on_request = declared.keyframes_on_request;
+        session.waits_long_for_video = declared.waits_long_for_video;
+        session.encoder_clock = declared.encoder_clock;
+        self.warnings.extend(waiting.warnings.clone());
     }
 
     /// The next gap marker, once it is due; see [`write_gap_marker`].
