@@ -221,6 +221,7 @@ impl Node {
                 rtmps: tls.rtmps.as_ref().map(RtmpServer::local_addr).transpose()?,
             },
         });
+        services.reloader.probe_file(&tree).await?;
         Ok(Self { app, holder, news, http, rtmp, srt, tls, addresses, context, services, rules })
     }
 

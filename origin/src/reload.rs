@@ -3,13 +3,14 @@
 use crate::app::App;
 use crate::config::{Config, SCHEMAS};
 use headwater_access::Settings;
-use headwater_config::Tree;
+use headwater_config::{Entry, Tree};
 use headwater_context::Capability;
 use headwater_settings::{Configured, InForce, Store};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
 
 use anyhow::Context as _;
+use async_trait::async_trait;
 use parking_lot::Mutex;
 
 use crate::access::SharedAccess;
@@ -38,10 +39,20 @@ pub struct Reloader {
     store: Arc<Store>,
     load: OnceLock<Load>,
     /// Keeps an older file from being applied after a newer one.
+    reloading: Mutex<()>,
+    /// Held while a configuration is put in force. Streams wait for it, so no download runs under it.
     turn: Mutex<()>,
 }
 
+#[async_trait]
 impl Configured for Reloader {
+    async fn probe(&self, entry: &dyn Entry, file: &Arc<Tree>) -> Result<(), String> {
+        for capability in &self.capabilities {
+            capability.probe(entry, file).await?;
+        }
+        Ok(())
+    }
+
     fn check(&self, new: &Tree) -> anyhow::Result<()> {
         self.capabilities.iter().try_for_each(|capability| capability.check_reload(new))
     }
@@ -63,9 +74,10 @@ impl Reloader {
         capabilities: Vec<Arc<dyn Capability>>,
     ) -> Arc<Self> {
         app.sessions.set_client_share(current.borrow().limits.client_connection_share);
-        let (load, turn) = Default::default();
+        let (load, reloading, turn) = Default::default();
         let app = Arc::clone(app);
-        let reloader = Arc::new(Self { app, current, access, capabilities, store, load, turn });
+        let reloader =
+            Arc::new(Self { app, current, access, capabilities, store, load, reloading, turn });
         reloader.store.connect(Arc::<Self>::downgrade(&reloader));
         reloader
     }
@@ -97,6 +109,16 @@ impl Reloader {
         reloaded
     }
 
+    /// Checks what the sections of a configuration file name.
+    pub(crate) async fn probe_file(&self, file: &Arc<Tree>) -> anyhow::Result<()> {
+        for list in file.lists().into_iter().filter(|list| list.traits().is_probed) {
+            for entry in list.entries() {
+                self.probe(entry, file).await.map_err(anyhow::Error::msg).context(entry.name())?;
+            }
+        }
+        Ok(())
+    }
+
     fn put_in_force(&self, own_access: Option<Settings>, InForce { tree, access }: InForce) {
         self.access.configure(own_access, access);
         let old = self.current.send_replace(Arc::clone(&tree));
@@ -104,10 +126,12 @@ impl Reloader {
     }
 
     fn apply(&self) -> anyhow::Result<Vec<String>> {
-        let _turn = self.turn.lock();
+        let _reloading = self.reloading.lock();
         let config = self.load.get().context("this node has no configuration to read again")?()?;
         let new = config.tree();
         let own_access = new.access_settings()?;
+        tokio::runtime::Handle::current().block_on(self.probe_file(new))?;
+        let _turn = self.turn.lock();
         let in_force = self.store.reload(Arc::clone(new), |merged| self.check(merged))?;
         self.put_in_force(Some(own_access), in_force);
         if let Some(sfu) = &*self.app.sfu.load() {

@@ -2,10 +2,11 @@
 
 use std::sync::{Arc, OnceLock, Weak};
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use headwater_access::StoredAccess;
 use headwater_cluster::cluster::Cluster;
-use headwater_config::{Schema, Tree};
+use headwater_config::{Entry, Schema, Tree};
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::catalog::{self, Catalog, Stored};
@@ -13,7 +14,12 @@ use crate::record::REVISION;
 use crate::{SettingsError, token_key};
 
 /// The node's configuration in force.
+#[async_trait]
 pub trait Configured: Send + Sync {
+    /// Whether this node can use what `entry` names.
+    async fn probe(&self, _entry: &dyn Entry, _file: &Arc<Tree>) -> Result<(), String> {
+        Ok(())
+    }
     /// Whether a reload would accept `new`.
     fn check(&self, new: &Tree) -> anyhow::Result<()>;
     /// Puts [`Store::changes`] in force. May block.

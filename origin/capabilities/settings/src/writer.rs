@@ -23,6 +23,8 @@ use crate::{FEW_ENTRIES, SettingsError, SettingsService};
 pub(crate) const FORWARDS_MAX: usize = 4;
 /// An origin that takes longer is not waited for.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
+/// The same for reading a file. One that is missing is reported far sooner.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Two writers race only while the leader changes.
 const ATTEMPTS_MAX: usize = 5;
 
@@ -32,6 +34,8 @@ enum Call {
     Change(Box<Change>, u64),
     /// Whether the origin's own file allows this entry.
     Check { section: String, values: Values },
+    /// Whether the origin can use what this entry names.
+    Probe { section: String, values: Values },
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -49,6 +53,7 @@ impl SettingsService {
         // Waits out an election, and fails before the queue if there is no quorum.
         cluster.linearizable().await?;
         let read_index = cluster.view().borrow().index();
+        self.probe_at_origins(&change).await?;
         let done = {
             // Local changes take a slot too, so that a forwarded one waits behind few of them.
             let _slot = self.forwards.acquire().await;
@@ -88,6 +93,7 @@ impl SettingsService {
                 check_as_in_file((&self.store.file(), self.store.schemas), &section, &values)
                     .map(|_| Done::default())
             }
+            Some(Call::Probe { section, values }) => self.probe(&section, &values).await,
             None => Err(SettingsError::Unavailable(
                 "an origin cannot read the request: run the same release on all".into(),
             )),
@@ -99,7 +105,8 @@ impl SettingsService {
     /// The entry and its line in the audit log are one command.
     async fn commit(&self, change: &Change, read_index: u64) -> Outcome {
         let (cluster, _turn) = (&self.context.cluster, self.turn.lock().await);
-        if !cluster.require_version(FIRST_REQUIRED_VERSION).await {
+        let traits = list_named(&self.store.file(), &change.section)?.traits();
+        if !cluster.require_version(traits.required_version.max(FIRST_REQUIRED_VERSION)).await {
             return Err(SettingsError::OlderNode("an origin is down, or".into()));
         }
         for attempt in 0..ATTEMPTS_MAX {
@@ -117,10 +124,9 @@ impl SettingsService {
                 }
                 lines[0].log();
             }
-            let is_ordered = list_named(&self.store.file(), &change.section)?.traits().is_ordered;
             let entry = plan.new.map(|new| EntryView {
                 warnings: Some(plan.warnings),
-                ..EntryView::stored(&new, is_ordered)
+                ..EntryView::stored(&new, traits.is_ordered)
             });
             return Ok(Done { is_new: plan.old.is_none(), entry });
         }
@@ -145,14 +151,35 @@ impl SettingsService {
         Ok((Arc::clone(&catalog.view), plan))
     }
 
+    async fn probe(&self, section: &str, values: &Values) -> Outcome {
+        let (node, file) = (self.store.node()?, self.store.file());
+        let (entry, _) = check_as_in_file((&file, self.store.schemas), section, values)?;
+        node.probe(&*entry, &file).await.map_err(SettingsError::Invalid)?;
+        Ok(Done::default())
+    }
+
+    /// Before the change goes to the leader, since a download may take long.
+    async fn probe_at_origins(&self, change: &Change) -> Result<(), SettingsError> {
+        if !list_named(&self.store.file(), &change.section)?.traits().is_probed {
+            return Ok(());
+        }
+        let Some(new) = self.plan(change)?.1.new else { return Ok(()) };
+        let (section, values) = (new.section.clone(), new.values());
+        self.probe(&section, &values).await?;
+        self.ask_other_origins(&Call::Probe { section, values }, PROBE_TIMEOUT).await
+    }
+
     /// Any origin may come to own a stream, and their files may differ.
     async fn check_at_other_origins(&self, plan: &Plan) -> Result<(), SettingsError> {
         let Some(new) = &plan.new else { return Ok(()) };
         let call = Call::Check { section: new.section.clone(), values: new.values() };
+        self.ask_other_origins(&call, CHECK_TIMEOUT).await
+    }
+
+    async fn ask_other_origins(&self, call: &Call, timeout: Duration) -> Result<(), SettingsError> {
         let origins = other_origins(&self.context.cluster);
-        let checks = origins
-            .iter()
-            .map(|origin| tokio::time::timeout(CHECK_TIMEOUT, self.call(origin.id, &call)));
+        let checks =
+            origins.iter().map(|origin| tokio::time::timeout(timeout, self.call(origin.id, call)));
         let answers = join_all(checks.collect::<Vec<_>>()).await;
         for (origin, answer) in origins.iter().zip(answers) {
             // One that does not answer reports a problem of its own when it applies the entry.

@@ -92,6 +92,11 @@ pub struct Traits {
     pub protects: bool,
     /// A capability may refuse a change, in its `check_reload`.
     pub is_checked_at_reload: bool,
+    /// It names something outside the configuration, which a capability checks in its `probe`.
+    pub is_probed: bool,
+    /// The command version that all origins must run before one is stored. An origin that does not know
+    /// a stored section refuses viewers.
+    pub required_version: u16,
     /// How many the cluster may store.
     pub stored_max: usize,
 }
@@ -101,6 +106,8 @@ impl Traits {
         is_ordered: false,
         protects: false,
         is_checked_at_reload: false,
+        is_probed: false,
+        required_version: 0,
         stored_max: usize::MAX,
     };
     pub const ORDERED: Self = Self { is_ordered: true, ..Self::PLAIN };

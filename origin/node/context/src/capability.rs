@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use axum::Router;
-use headwater_config::Tree;
+use headwater_config::{Entry, Tree};
 use headwater_http::api::Api;
 use headwater_media::StreamName;
 
@@ -36,6 +36,12 @@ pub trait Capability: Send + Sync + 'static {
 
     /// May refuse a configuration before a reload applies any of it.
     fn check_reload(&self, _new: &Tree) -> anyhow::Result<()> {
+        Ok(())
+    }
+
+    /// May refuse a repeated section for what it names, such as a file. It is asked when the section is
+    /// set, at the start and at a reload. `file` is the configuration without the stored settings.
+    async fn probe(&self, _entry: &dyn Entry, _file: &Arc<Tree>) -> Result<(), String> {
         Ok(())
     }
 
