@@ -89,6 +89,9 @@ pub struct Client {
     offered: Vec<String>,
     /// The configurations last sent: video, audio.
     sent: [Option<Codec>; 2],
+    /// The video's configuration has changed. Keyframes then have their parameter sets, since some
+    /// servers parse with the first header alone.
+    repeats_sets: bool,
     /// The decode time, in microseconds, of the first frame that was sent.
     zero: Option<i64>,
 }
@@ -112,6 +115,7 @@ impl Client {
             stream: 0,
             offered,
             sent,
+            repeats_sets: false,
             zero: None,
         }
     }
@@ -292,7 +296,10 @@ impl Client {
             [frame.dts, frame.pts].map(|time| ((time.micros() - zero).max(0) + 500) / 1_000);
         // Timestamps wrap.
         self.configure(codec, dts as u32);
-        let tag = tags::tag(codec, frame.keyframe, Some(pts - dts), &frame.payload);
+        let with_sets = self.repeats_sets && frame.keyframe;
+        let payload =
+            if with_sets { &with_parameter_sets(codec, &frame.payload) } else { &frame.payload };
+        let tag = tags::tag(codec, frame.keyframe, Some(pts - dts), payload);
         self.send(message_kind(codec), dts as u32, tag);
     }
 
@@ -309,6 +316,7 @@ impl Client {
     fn configure(&mut self, codec: &Codec, timestamp: u32) {
         let sent = &mut self.sent[usize::from(codec.kind() == MediaKind::Audio)];
         if sent.as_ref() != Some(codec) {
+            self.repeats_sets |= sent.is_some() && codec.kind() == MediaKind::Video;
             *sent = Some(codec.clone());
             self.send(message_kind(codec), timestamp, tags::header(codec));
         }
@@ -323,6 +331,18 @@ impl Client {
         self.call(0, "FCUnpublish", 0.0, &[Value::text(self.address.key())]);
         self.call(0, "deleteStream", 0.0, &[Value::Number(self.stream.into())]);
     }
+}
+
+/// For other codecs than H.264, the payload as it is.
+fn with_parameter_sets(codec: &Codec, payload: &Bytes) -> Bytes {
+    let Codec::H264(config) = codec else { return payload.clone() };
+    let mut whole = BytesMut::new();
+    for set in config.sps.iter().chain(&config.pps) {
+        whole.put_u32(u32::try_from(set.len()).unwrap_or(0));
+        whole.put_slice(set);
+    }
+    whole.put_slice(payload);
+    whole.freeze()
 }
 
 fn message_kind(codec: &Codec) -> u8 {

@@ -118,3 +118,37 @@ fn a_login_answers_the_challenge_once() {
     );
     assert!(!address.log_in(challenge, 2));
 }
+
+#[test]
+fn keyframes_have_their_parameter_sets_once_those_have_changed() {
+    use headwater_media::codec::{Resolution, h264::H264Config};
+    use headwater_media::{ClockRate, MediaDuration, MediaTime, WallTime};
+
+    let mut bench = Bench::new("live/cam", true);
+    bench.open(Value::Null);
+    let mut send = |pps: &'static [u8], keyframe: bool| {
+        let codec = Codec::H264(H264Config {
+            sps: vec![Bytes::from_static(b"\x67\x42\xc0\x1f")],
+            pps: vec![Bytes::from_static(pps)],
+            profile: 0x42,
+            constraints: 0xc0,
+            level: 31,
+            resolution: Resolution { width: 16, height: 16 },
+            frame_rate: None,
+            reorder_frames: 0,
+        });
+        let time = MediaTime::new(0, ClockRate::VIDEO);
+        let (duration, capture) = (MediaDuration::new(3_000, ClockRate::VIDEO), WallTime(0));
+        let payload = Bytes::from_static(b"\0\0\0\x01\x65");
+        bench
+            .client
+            .write(&Frame { pts: time, dts: time, duration, keyframe, capture, payload }, &codec);
+        bench.sent.read(&bench.client.take_output()).pop().unwrap().payload.slice(5..)
+    };
+    assert_eq!(send(b"\x68\x01", true), &b"\0\0\0\x01\x65"[..]);
+    assert_eq!(
+        send(b"\x68\x02", true),
+        &b"\0\0\0\x04\x67\x42\xc0\x1f\0\0\0\x02\x68\x02\0\0\0\x01\x65"[..]
+    );
+    assert_eq!(send(b"\x68\x02", false), &b"\0\0\0\x01\x65"[..]);
+}
