@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use headwater_live::fallback::is_fallback;
 use headwater_media::{SessionId, StreamName, tick};
 use parking_lot::Mutex;
 use serde_json::json;
@@ -119,7 +120,7 @@ impl Monitor {
         let mut before = std::mem::take(&mut *publishers);
         for name in self.context.streams.names().0 {
             let Some(snapshot) = self.context.streams.snapshot(&name) else { continue };
-            let Some(session) = snapshot.publisher else { continue };
+            let Some(session) = snapshot.publisher.filter(|id| !is_fallback(*id)) else { continue };
             let known = before.remove(&name).filter(|(known, _)| *known == session);
             let mut health = known.map(|(_, health)| health).unwrap_or_default();
             for change in health.check(

@@ -65,17 +65,22 @@ impl Observed {
 
     /// Records in the cluster that this node owns a stream.
     pub(crate) async fn claim(&self, stream: &str) -> Epoch {
+        self.claim_as(stream, SessionId::from_random([1; 16])).await
+    }
+
+    /// Replaces the stream's session, if it has one.
+    pub(crate) async fn claim_as(&self, stream: &str, session: SessionId) -> Epoch {
         let cluster = &self.node.context.cluster;
         let request = ClaimRequest {
             stream: name(stream),
             node: cluster.node(),
             incarnation: cluster.incarnation(),
-            session: SessionId::from_random([1; 16]),
-            takeover: false,
+            session,
+            takeover: true,
             first_group: GroupSeq(0),
         };
         let epoch = cluster.claim(request).await.unwrap().epoch;
-        cluster.view().wait_for(|view| view.stream(&name(stream)).is_some()).await.unwrap();
+        cluster.view().wait_for(|view| view.epoch_of(&name(stream)) >= epoch).await.unwrap();
         epoch
     }
 

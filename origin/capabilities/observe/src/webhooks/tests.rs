@@ -6,6 +6,7 @@ use headwater_config::{Entry, Tree};
 use headwater_context::Capability as _;
 use headwater_context::calls::CallKind;
 use headwater_context::meeting::KeptEvent;
+use headwater_live::fallback::FallbackSession;
 use headwater_media::WallTime;
 use serde_json::json;
 
@@ -163,6 +164,30 @@ async fn a_stream_starts_and_ends_as_the_cluster_records_it() {
     let abandon = Command::Abandon { stream: name("cam"), epoch, node, incarnation };
     cluster.propose(abandon).await.unwrap();
     assert_eq!(service.next().await.json()["event"], "stream.ended");
+}
+
+#[tokio::test]
+async fn a_streams_events_tell_of_its_publisher_and_not_of_its_fallback() {
+    let mut service = Service::start().await;
+    let config = format!("[ingest]\nreconnect_window = '10m'\n{}", webhook(&service.url));
+    let observed = Observed::serving(&config).await;
+    let now = observed.node.context.clock.now();
+    let fallback = |publisher_left| FallbackSession { publisher_left }.id(0);
+    observed.claim_as("idle", fallback(None)).await;
+    observed.claim_as("cam", fallback(None)).await;
+    let mut expect = async |event: &str| {
+        let body = service.next().await.json();
+        assert_eq!([&body["event"], &body["stream"]], [event, "cam"]);
+    };
+    observed.claim("cam").await;
+    expect("stream.started").await;
+    // The publisher is back within the window, and then stays away beyond it.
+    observed.claim_as("cam", fallback(Some(now))).await;
+    observed.claim("cam").await;
+    observed.claim_as("cam", fallback(Some(now.plus_micros(-599_000_000)))).await;
+    expect("stream.ended").await;
+    observed.claim("cam").await;
+    expect("stream.started").await;
 }
 
 #[tokio::test]
