@@ -1,7 +1,7 @@
 //! `[[record]]`, `[recording]`, and the limits on playing recordings.
 
 use headwater_config::{
-    ByteSize, Findings, HIDDEN, Input, List, Schema, Selection, Traits, Tree, Value, nth,
+    ByteSize, Findings, HIDDEN, Input, List, Schema, Selection, Traits, Tree, Value, nth, quoted,
     quoted_list, require_streams, section,
 };
 use std::fmt;
@@ -42,6 +42,46 @@ section! {
         reserve: ByteSize = ByteSize::mib(1_024);
         /// Folders below which stored settings may record, besides those in this file's [[record]].
         folders: Vec<PathBuf> = Vec::new();
+        /// When a stream's [[fallback]] is recorded: "between" two parts of a show, "always" or "never".
+        fallback: RecordedFallback = RecordedFallback::Between;
+        /// A fallback that runs longer ends the recording, unless `fallback` is "always". The next
+        /// publisher begins a new one.
+        longest_break: Duration = Duration::from_secs(1_800);
+    }
+}
+
+/// When a stream's fallback is recorded.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum RecordedFallback {
+    /// If a publisher comes before it and after it.
+    Between,
+    /// Like a publisher.
+    Always,
+    /// The recording pauses meanwhile.
+    Never,
+}
+
+impl RecordedFallback {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Between => "between",
+            Self::Always => "always",
+            Self::Never => "never",
+        }
+    }
+}
+
+impl Value for RecordedFallback {
+    fn allowed() -> String {
+        "\"between\", \"always\" or \"never\"".into()
+    }
+    fn read(input: Input<'_>) -> Option<Self> {
+        let all = [Self::Between, Self::Always, Self::Never];
+        all.into_iter().find(|choice| input.text() == Some(choice.name()))
+    }
+    fn render(&self) -> String {
+        quoted(self.name())
     }
 }
 
@@ -144,7 +184,11 @@ impl Value for StorageOptions {
 }
 
 /// This capability's part of the configuration.
-pub const SCHEMA: Schema = Schema { add, check, reloaded: &["recording.folders"] };
+pub const SCHEMA: Schema = Schema {
+    add,
+    check,
+    reloaded: &["recording.fallback", "recording.folders", "recording.longest_break"],
+};
 
 fn add(config: &mut Tree) {
     config.add_section(Recording::default());

@@ -1,6 +1,7 @@
 //! Follows a stream's renditions, and spools each segment once it is complete.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
+pub(crate) mod backlog;
 pub(crate) mod stand_in;
 
 use std::collections::BTreeMap;
@@ -16,6 +17,7 @@ use headwater_media::{BroadcastState, GroupSeq, MediaTime, WallTime};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
+use self::backlog::{Backlog, Pending};
 use self::stand_in::StandIn;
 use crate::index::{Format, Segment, Track};
 use crate::spool::SpoolWriter;
@@ -63,10 +65,17 @@ impl Selector {
 }
 
 /// Records until the span or the broadcast ends.
-pub async fn record(
+pub async fn record(stream: &StreamRenditions, writer: &SpoolWriter, span: watch::Receiver<Span>) {
+    let mut backlog = Backlog::new(watch::Sender::default().subscribe());
+    record_through(stream, writer, span, &mut backlog).await;
+}
+
+/// Like [`record`]. The segments that must wait stay in `backlog`.
+pub(crate) async fn record_through(
     stream: &StreamRenditions,
     writer: &SpoolWriter,
     mut span: watch::Receiver<Span>,
+    backlog: &mut Backlog,
 ) {
     let (mut stand_in, mut spooled) =
         (StandIn::default(), BTreeMap::<Track, (GroupSeq, Instant)>::new());
@@ -100,7 +109,9 @@ pub async fn record(
                 let is_new = spooled.get(&track).is_none_or(|(last, _)| *last < seq);
                 if is_new && matches!(found.segment.state, SegmentState::Complete(_)) {
                     spooled.insert(track, (seq, Instant::now()));
-                    spool(stream, writer, track, found).await;
+                    if pending(stream, track, found).is_some_and(|it| !backlog.push(it)) {
+                        writer.lose(backlog::NO_ROOM);
+                    }
                 }
             }
             let newest = versions
@@ -112,6 +123,9 @@ pub async fn record(
             {
                 awaited.push(newest.map(|it| (it.seq, it.parts.len())));
             }
+        }
+        if backlog.write(writer).await {
+            continue;
         }
         let is_stopping = selector.span.until.is_some() || has_ended;
         if !is_stopping || awaited != progress {
@@ -149,9 +163,9 @@ struct Found<'a> {
     segment: &'a Packaged,
 }
 
-async fn spool(stream: &StreamRenditions, writer: &SpoolWriter, track: Track, found: Found<'_>) {
+fn pending(stream: &StreamRenditions, track: Track, found: Found<'_>) -> Option<Pending> {
     let Found { rendition, version, segment: packaged } = found;
-    let (config, Some(start)) = (&packaged.init.config, packaged.start()) else { return };
+    let (config, start) = (&packaged.init.config, packaged.start()?);
     let size = config.codec.display_size().map(|size| (size.width, size.height));
     let language = stream.broadcast().track(rendition.name()).and_then(|track| track.language());
     let captions = CaptionTracks::of(stream.broadcast());
@@ -190,7 +204,7 @@ async fn spool(stream: &StreamRenditions, writer: &SpoolWriter, track: Track, fo
     let data = Rope::concat(
         [&packaged.init.data].into_iter().chain(packaged.parts.iter().map(|part| &part.data)),
     );
-    writer.write(format, segment, data).await;
+    Some(Pending { format, segment, data })
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 mod announcer;
 mod archives;
+pub(crate) mod breaks;
 mod notices;
 pub(crate) mod owner;
 

@@ -5,7 +5,7 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::{Destination, INTERNAL_ERROR, RecordingId, Span, SpoolWriter, record};
+use crate::{Destination, INTERNAL_ERROR, RecordingId, Span, SpoolWriter};
 use futures_util::FutureExt as _;
 use headwater_access::log_limit::LogLimit;
 use headwater_cluster::id::NodeId;
@@ -15,8 +15,11 @@ use headwater_media::{BroadcastState, StreamName, WallTime};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use super::breaks::{Gate, Gates};
 use super::{Recordings, STATES, State};
-use crate::config::Record;
+use crate::config::{Record, Recording};
+use crate::recorder::backlog::Backlog;
+use crate::recorder::record_through;
 use headwater_context::shared_map::ChangeError;
 
 /// The packager follows a new stream a moment later, and a change may have found no quorum.
@@ -61,8 +64,10 @@ pub(super) async fn run(recordings: &Recordings) {
     let (mut views, mut config) = (context.cluster.view(), recordings.archives.config.clone());
     // Streams whose last seconds were not to be recorded, or are in an earlier recording.
     let mut interrupted = BTreeSet::new();
+    let mut gates = Gates::default();
     loop {
         let view = views.borrow_and_update().clone();
+        gates.follow(&view, &context.config().section::<Recording>(), context.clock.now());
         let (states, mut must_retry) = (STATES.readable(&view), false);
         let is_ended = |stream: &&StreamName| owner(&view, stream).is_none();
         for stream in states.keys().filter(|_| context.cluster.is_leader()).filter(is_ended) {
@@ -88,9 +93,16 @@ pub(super) async fn run(recordings: &Recordings) {
                 continue;
             };
             let state = states.get(&stream).map(|state| Ok(Some(*state)));
+            let over_since = gates.of(&stream).over_since();
             let recorder = match state.unwrap_or_else(|| STATES.get(&view, &stream)) {
-                Ok(Some(state)) => follow(recordings, &mut recorders, (&stream, rule), state).await,
-                Ok(None) if rule.automatic => {
+                Ok(Some(state)) if over_since.is_some_and(|over| state.from < over.0) => {
+                    end(recordings, &mut recorders, &stream).await.map(|()| None)
+                }
+                Ok(Some(state)) => {
+                    let gate = gates.watch(&stream);
+                    follow(recordings, &mut recorders, (&stream, rule), (state, gate)).await
+                }
+                Ok(None) if rule.automatic && over_since.is_none() => {
                     begin(recordings, &mut interrupted, &stream).await.map(|()| None)
                 }
                 Ok(None) => Ok(None),
@@ -140,7 +152,7 @@ async fn begin(
     Ok(())
 }
 
-/// Ends a recording whose section is gone or turned off. It runs until the cluster has stored that.
+/// Ends a recording whose section is gone or turned off, or whose show is over. It runs until the cluster has stored that.
 async fn end(
     recordings: &Recordings,
     recorders: &mut Recorders,
@@ -158,7 +170,7 @@ async fn follow(
     recordings: &Recordings,
     recorders: &mut Recorders,
     (stream, rule): (&StreamName, Record),
-    state: State,
+    (state, gate): (State, watch::Receiver<Gate>),
 ) -> Result<Option<Recorder>, Unstored> {
     let Some(renditions) = recordings.context.packager.get(stream) else { return Ok(None) };
     let owned = recordings.context.streams.owned(stream);
@@ -187,7 +199,7 @@ async fn follow(
             tracing::info!(%stream, recording = %state.id, "recording");
             let writer = recordings.spool.writer(destination);
             recordings.announcer.wake.notify_one();
-            Some(Recorder::start(renditions, writer, state))
+            Some(Recorder::start(renditions, writer, state, Backlog::new(gate)))
         }
     };
     Ok(recorder.inspect(|recorder| recorder.follow(state)))
@@ -202,7 +214,12 @@ pub(crate) async fn outlive_panic(recorder: impl Future<Output = ()>, writer: &S
 }
 
 impl Recorder {
-    fn start(renditions: Arc<StreamRenditions>, writer: SpoolWriter, state: State) -> Self {
+    fn start(
+        renditions: Arc<StreamRenditions>,
+        writer: SpoolWriter,
+        state: State,
+        mut backlog: Backlog,
+    ) -> Self {
         let span = watch::Sender::new(state.span());
         let this = Self {
             id: state.id,
@@ -218,7 +235,9 @@ impl Recorder {
         tokio::spawn(async move {
             let has_ended = || renditions.broadcast().state() == BroadcastState::Ended;
             loop {
-                outlive_panic(record(&renditions, &writer, span.subscribe()), &writer).await;
+                let recording =
+                    record_through(&renditions, &writer, span.subscribe(), &mut backlog);
+                outlive_panic(recording, &writer).await;
                 let resumed = async { changes.wait_for(|span| span.until.is_none()).await.is_ok() };
                 if has_ended() || released.run_until_cancelled(resumed).await != Some(true) {
                     break;
@@ -226,7 +245,10 @@ impl Recorder {
             }
             released.cancelled().await;
             if stopped.is_cancelled() {
+                backlog.flush(&writer).await;
                 writer.finish().await;
+            } else {
+                backlog.settle(&writer).await;
             }
         });
         this
