@@ -25,6 +25,10 @@ pub const FIRST_REQUIRED_VERSION: u16 = 6;
 #[doc(hidden)]
 pub const NAMED_SALES_VERSION: u16 = 7;
 
+/// The version that brought fallbacks.
+#[doc(hidden)]
+pub const FALLBACK_VERSION: u16 = 7;
+
 /// A node's role in the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Role {

@@ -12,7 +12,7 @@ use headwater_observe::Observer;
 use headwater_record::RecordService;
 use headwater_room::{Replica, RoomService};
 use headwater_settings::{SettingsService, Store};
-use headwater_sources::{Sources, Standbys};
+use headwater_sources::{Fallbacks, Sources, Standbys};
 use headwater_sports::Sports;
 use headwater_webrtc::WebRtcService;
 
@@ -74,6 +74,7 @@ impl Capabilities {
             sports.clone(),
             Sources::new(context, rules.share()),
             standbys.clone(),
+            Fallbacks::new(context),
             settings,
             // Last, since the others have events to send as they finish.
             observer.clone(),

@@ -19,6 +19,7 @@ use std::process::ExitCode;
 use anyhow::Context as _;
 use clap::{Args, Parser, Subcommand};
 use headwater_media::{SessionId, StreamName};
+use headwater_sources::Fallbacks;
 
 use crate::config::{Config, ConfigErrors, FlagValue, default_file};
 
@@ -260,6 +261,8 @@ fn check(file: &Path) -> anyhow::Result<()> {
     {
         files.map(|files| files.check()).transpose().context(section)?;
     }
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    runtime.block_on(Fallbacks::check_files(config.tree())).map_err(anyhow::Error::msg)?;
     let access = config.access_settings()?.describe().join("\n");
     for warning in config.warnings() {
         print_error(&format!("warning: {warning}"));

@@ -10,6 +10,8 @@ export interface Scene {
   url: string;
   /** It is live, and has a backup encoder. */
   stream: string;
+  /** It shows its fallback. */
+  away: string;
   /** Of a chat message in the stream's room. */
   cursor: string;
   relay: string;
@@ -33,7 +35,7 @@ async function node(api: Api) {
 
 async function settings(api: Api) {
   const [one, path] = ['/api/v1/settings/{section}/{id}', { section: 'play.rules', id: 'slow' }] as const;
-  assert.equal(ok(await api.GET('/api/v1/settings')).sections.length, 14);
+  assert.equal(ok(await api.GET('/api/v1/settings')).sections.length, 15);
   const { etag } = ok(await api.PUT(one, { params: { path }, body: { streams: ['slow/*'] } }));
   const guarded = { path, header: { 'If-Match': etag } };
   ok(await api.PATCH(one, { params: guarded, body: { target_latency: '3s' } }));
@@ -180,8 +182,15 @@ async function sessions(api: Api, { stream }: Scene) {
   ok(await api.DELETE('/api/v1/sessions/{session}', { params: { path: { session: first.id } } }));
 }
 
+async function fallback(api: Api, { away }: Scene) {
+  const params = { path: { stream: away } };
+  assert.equal(ok(await api.GET('/api/v1/streams/{stream}', { params })).fallback, true);
+  ok(await api.DELETE('/api/v1/streams/{stream}/-/fallback', { params }));
+  assert.equal((await api.DELETE('/api/v1/streams/{stream}/-/fallback', { params })).error?.type, 'no-fallback');
+}
+
 export async function callEverything(scene: Scene, observer: Middleware) {
   const api = createClient<paths>({ baseUrl: scene.url });
   api.use(observer);
-  for (const part of [node, settings, ads, streams, rooms, sale, cluster, sessions]) await part(api, scene);
+  for (const part of [fallback, node, settings, ads, streams, rooms, sale, cluster, sessions]) await part(api, scene);
 }

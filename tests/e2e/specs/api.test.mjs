@@ -7,7 +7,7 @@ import Ajv from 'ajv/dist/2020.js';
 import generate, { astToString } from 'openapi-typescript';
 import ts from 'typescript';
 import { publishRtmp } from '../lib/encoders.mjs';
-import { ports, startNode } from '../lib/node.mjs';
+import { ROOT, ports, startNode } from '../lib/node.mjs';
 import { scratchFolder } from '../lib/services.mjs';
 import { until } from '../lib/wait.mjs';
 
@@ -58,8 +58,11 @@ function checker(document) {
 }
 
 test('a generated client calls every operation, and every answer fits its schema', async (t) => {
+  const away = 'zone/away';
+  const image = path.join(ROOT, 'docs/images/console-stream.png');
   const node = await startNode('api', {
     env: {
+      HEADWATER_FALLBACK: `[{streams="${away}",from="${image}"}]`,
       HEADWATER_RECORD: `[{streams="**",to="${scratchFolder()}",automatic=false}]`,
       HEADWATER_PULL: `[{stream="camera",from="rtsp://127.0.0.1:${await ports()}/a",when="watched"}]`,
       HEADWATER_RENDITIONS: '[{streams="**",ladder=["144p"]}]',
@@ -77,15 +80,20 @@ test('a generated client calls every operation, and every answer fits its schema
 
   const main = publishRtmp('api-main', node, STREAM, SMALL);
   t.after(() => main.kill());
+  const leaving = publishRtmp('api-leaving', node, away, SMALL);
+  t.after(() => leaving.kill());
   await node.live(STREAM);
   const backup = publishRtmp('api-backup', node, `${STREAM}?role=backup`, SMALL);
   t.after(() => backup.kill());
   await until('the relay has the stream', async () => (await fetch(`${relay.url}/hls/${STREAM}/index.m3u8`)).ok);
+  await until('the other stream has begun', async () => (await node.live(away)).tracks[0]?.codec);
+  await leaving.kill();
+  await until('its fallback is on', async () => (await node.live(away)).fallback);
   const chat = { method: 'POST', body: JSON.stringify({ kind: 'chat', id: 1, text: 'Good evening' }) };
   const { message: cursor } = await (await fetch(`${node.url}/rooms/${STREAM}?name=Ada`, chat)).json();
 
   const { succeeded, failures, onResponse } = checker(document);
-  await callEverything({ url: node.url, stream: STREAM, cursor, relay: 'edge', until }, { onResponse });
+  await callEverything({ url: node.url, stream: STREAM, away, cursor, relay: 'edge', until }, { onResponse });
   assert.deepEqual(failures, []);
   const operations = Object.values(document.paths).flatMap(Object.values);
   assert.deepEqual([...succeeded].sort(), operations.map(({ operationId }) => operationId).sort());

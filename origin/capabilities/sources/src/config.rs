@@ -10,6 +10,7 @@ use headwater_access::{Secret, StreamGlob};
 use headwater_media::StreamName;
 use headwater_tls::Fingerprint;
 
+use crate::fallback::config::{self as fallback, Fallback, FallbackLimits};
 use crate::remote_url::{RemoteProtocol, RemoteUrl};
 
 section! {
@@ -174,6 +175,7 @@ pub const SCHEMA: Schema = Schema {
         "ingest.hand_back",
         "limits.awake_sources",
         "limits.dormant_memory_share",
+        "limits.fallback_memory",
         "limits.ready_sources",
     ],
 };
@@ -181,14 +183,17 @@ pub const SCHEMA: Schema = Schema {
 fn add(config: &mut Tree) {
     config.add_section(Backups::default());
     config.add_section(SourceLimits::default());
+    config.add_section(FallbackLimits::default());
     config.add_list(Vec::<Pull>::new());
     config.add_list(Vec::<Push>::new());
+    config.add_list(Vec::<Fallback>::new());
 }
 
 fn check(config: &Tree, findings: &mut Findings) {
     let (pulls, pushes) = (config.list::<Pull>(), config.list::<Push>());
     findings.every_match("push.streams", pushes, |push| &push.streams);
     remotes(pulls, pushes, findings);
+    fallback::check(config, findings);
     for (key, is_used) in [("pull", !pulls.is_empty()), ("push", !pushes.is_empty())] {
         let is_ignored = is_used && config.cluster.role == NodeRole::Relay;
         findings.warn_if(is_ignored, key, "has no effect on a relay: move it to the origins");

@@ -14,6 +14,9 @@ pub const METRICS: &[(&str, &str)] = &[
         "headwater_dormant_sources_wanted_bytes",
         "What unused sources would hold if none slept for lack of memory.",
     ),
+    ("headwater_fallback_bytes", "Memory that the files of fallbacks and their encodings take."),
+    ("headwater_fallback_starts_total", "Times that a fallback began to feed a stream here."),
+    ("headwater_fallbacks", "Streams that this node feeds with their fallback."),
     (
         "headwater_ingest_switches_total",
         "Times that a publisher which stood by took its stream over, by role.",

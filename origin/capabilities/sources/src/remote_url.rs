@@ -13,7 +13,7 @@ use headwater_config::{HIDDEN, Input, Value, quoted};
 /// Shorter parts of a path or a query are no secrets, and would match ordinary words.
 const SECRET_CHARS_MIN: usize = 6;
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) enum RemoteProtocol {
     Rtsp,
     Srt,
@@ -25,7 +25,7 @@ pub(crate) enum RemoteProtocol {
 }
 
 /// It is displayed without credentials, path and query.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, Hash)]
 pub struct RemoteUrl {
     /// As it was written: SRT's stream ids and RTMP's keys are not escaped as a URL would be.
     text: String,

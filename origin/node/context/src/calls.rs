@@ -31,6 +31,8 @@ call_kinds! {
     ChangeSettings = b'C',
     /// Posts an event to a stream's owner, or copies its state to another origin. JSON follows.
     StreamEvents = b'E',
+    /// Has a stream's owner end its fallback. The stream's name follows.
+    EndFallback = b'F',
     /// Asks for a node's history of a stream, whose name follows.
     StreamHistory = b'H',
     /// Asks for a content key, or for the end of a clear broadcast. JSON follows.

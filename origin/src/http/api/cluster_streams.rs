@@ -43,6 +43,9 @@ struct StreamSummary {
     state: String,
     /// When it was first published, RFC 3339.
     since: Option<String>,
+    /// Whether its fallback feeds it, in place of a publisher.
+    #[serde(default)]
+    fallback: bool,
     /// Its publisher's.
     protocol: Option<String>,
     /// In bits per second.
@@ -108,7 +111,7 @@ impl Capability for Site {
 
 /// Of the streams that this node owns.
 async fn summaries(site: &Site) -> Vec<StreamSummary> {
-    let summarize = |Stream { stream, health, quality, recording, .. }| {
+    let summarize = |Stream { stream, fallback, health, quality, recording, .. }| {
         let mut problems = stream.warnings;
         problems.extend(health.iter().flat_map(|health| health.messages()));
         problems.extend(recording.iter().flat_map(|recording| recording.problem()));
@@ -120,6 +123,7 @@ async fn summaries(site: &Site) -> Vec<StreamSummary> {
             node: String::new(),
             state: stream.state.to_owned(),
             since: Some(stream.since),
+            fallback,
             protocol: stream.publisher.map(|publisher| publisher.protocol.to_owned()),
             bitrate: health.map(|health| health.bitrate),
             resolution: resolutions.max_by_key(|resolution| resolution.height),

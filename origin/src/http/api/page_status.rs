@@ -151,8 +151,8 @@ fn publisher(app: &App, stream: &StreamName) -> Option<Publisher> {
         let sending = Some(session.frames_in > 0);
         return Some(Publisher { id: view::short(session.id), sending });
     }
-    let id = app.streams.publisher_elsewhere(stream)?;
-    Some(Publisher { id: view::short(id), sending: None })
+    let id = super::streams::publisher_elsewhere(app, stream)?;
+    Some(Publisher { id, sending: None })
 }
 
 fn nodes(app: &App) -> Vec<Node> {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use headwater_hls::service as hls;
 use headwater_http::api::{Call, Json, Scope};
 use headwater_http::{Problem, errors};
+use headwater_live::fallback::is_fallback;
 use headwater_live::sessions::{Role, SessionSnapshot};
 use headwater_media::{Broadcast, PlannedRendition, SessionId, StreamName};
 use headwater_observe::{HealthView, QualityView};
@@ -36,6 +37,8 @@ struct StreamList {
 pub(super) struct Stream {
     #[serde(flatten)]
     pub(super) stream: StreamView,
+    /// Whether its fallback feeds it, in place of a publisher.
+    pub(super) fallback: bool,
     renditions: Vec<RenditionView>,
     pub(super) quality: Option<QualityView>,
     /// Null unless the publisher is connected to this node.
@@ -82,12 +85,17 @@ async fn list(site: Arc<Site>, call: Call) -> Result<Json<StreamList>, Problem> 
 async fn get(site: Arc<Site>, call: Call) -> Result<Json<Stream>, Problem> {
     let (app, name) = (&site.app, call.stream()?);
     one(&site, &name, call.is_operator()).await.map(Json).ok_or_else(|| {
-        let publisher = app.streams.publisher_elsewhere(&name).map(view::short);
+        let publisher = publisher_elsewhere(app, &name);
         match app.streams.is_published_elsewhere(&name) {
             true => errors::published_elsewhere(&name).published_by(publisher),
             false => errors::no_such_stream(&name),
         }
     })
+}
+
+/// The public part of its session's id. A fallback is no publisher.
+pub(super) fn publisher_elsewhere(app: &App, name: &StreamName) -> Option<String> {
+    app.streams.publisher_elsewhere(name).filter(|id| !is_fallback(*id)).map(view::short)
 }
 
 pub(super) async fn several(site: &Site, names: Vec<StreamName>, is_operator: bool) -> Vec<Stream> {
@@ -163,21 +171,25 @@ fn view_of(
     let problems = planned.iter().filter_map(|plan| {
         Some(format!("the rendition {} is unavailable: {}", plan.name, plan.problem?.advice()))
     });
+    let fallback = app.streams.is_on_fallback(name);
+    // They advise a publisher.
+    let warnings = if fallback { Vec::new() } else { snapshot.warnings };
     let stream = StreamView {
         name: name.to_string(),
         state: view::state_name(snapshot.broadcast.state()),
         since: snapshot.since.to_rfc3339_millis(),
         publisher: publisher.map(|one| SessionView::of(one, is_operator)),
-        publisher_elsewhere: app.streams.publisher_elsewhere(name).map(view::short),
+        publisher_elsewhere: publisher_elsewhere(app, name),
         viewers: sessions.viewers.get(name).copied().unwrap_or(0),
         hls_viewers: hls::viewers(&app.packager, name),
         tracks: snapshot.broadcast.tracks().iter().map(TrackView::of).collect(),
-        warnings: snapshot.warnings.into_iter().chain(problems).collect(),
+        warnings: warnings.into_iter().chain(problems).collect(),
     };
     let renditions =
         planned.iter().map(|plan| RenditionView::of(plan, &snapshot.broadcast)).collect();
     Some(Stream {
         stream,
+        fallback,
         renditions,
         quality: None,
         health: None,

@@ -14,6 +14,7 @@ use async_trait::async_trait;
 use headwater_cluster::id::{Incarnation, NodeId};
 use headwater_cluster::state::Publisher as PublisherState;
 use headwater_cluster::view::View;
+use headwater_live::fallback::is_fallback;
 use headwater_live::ingest::Publisher;
 use headwater_live::ownership::ClaimError;
 use headwater_live::sessions::SessionRef;
@@ -52,10 +53,18 @@ fn standbys(view: &View, stream: &StreamName) -> Result<Vec<Standby>, Unreadable
     Ok(all)
 }
 
-/// The session that publishes the stream, at any node.
+/// The session that publishes the stream, at any node. A fallback does not count.
 pub(crate) fn on_air(view: &View, stream: &StreamName) -> Option<SessionId> {
     let record = view.stream(stream).filter(|record| record.publisher == PublisherState::Live)?;
-    view.is_alive(record.claimant.node, record.claimant.incarnation).then_some(record.session)
+    let is_alive = view.is_alive(record.claimant.node, record.claimant.incarnation);
+    (is_alive && !is_fallback(record.session)).then_some(record.session)
+}
+
+/// Whether a publisher that sends stands by, other than the one that had the stream last.
+pub(crate) fn has_standby(view: &View, stream: &StreamName) -> bool {
+    let last = view.stream(stream).map(|record| record.session);
+    let can_take_over = |standby: &Standby| !standby.is_silent && Some(standby.session) != last;
+    standbys(view, stream).is_ok_and(|all| all.iter().any(can_take_over))
 }
 
 /// The publishers with a role, of all streams.

@@ -122,7 +122,7 @@ impl Input {
     fn continues_with(&self, config: &TrackConfig) -> bool {
         self.announced.as_ref().is_some_and(|announced| match config.codec.kind() {
             MediaKind::Video => announced.codec.name() == config.codec.name(),
-            MediaKind::Audio => announced.codec == config.codec,
+            MediaKind::Audio => is_same_audio(&announced.codec, &config.codec),
         })
     }
 
@@ -321,6 +321,13 @@ impl<'a> Feed<'a> {
             () = tokio::time::sleep(CHECK_INTERVAL) => {}
         }
     }
+}
+
+/// Encoders write the same AAC with different headers.
+fn is_same_audio(one: &Codec, other: &Codec) -> bool {
+    let (Codec::Aac(one), Codec::Aac(other)) = (one, other) else { return one == other };
+    let format = |it: &AacConfig| (it.object_type, it.sample_rate, it.channels, it.frame_samples);
+    format(one) == format(other)
 }
 
 fn codec_name(track: &Track) -> Option<&'static str> {

@@ -40,6 +40,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use self::connection::{Connection, Denied, Direction, Remote, State};
 use self::dormancy::DormantMemory;
+pub(crate) use self::web::download;
 use crate::config::Pull;
 use crate::remote_url::RemoteProtocol;
 

@@ -6,7 +6,7 @@ use anyhow::{Context as _, anyhow, bail, ensure};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::{Bytes, BytesMut};
-use headwater_tls::HttpsClient;
+use headwater_tls::{Fingerprint, HttpsClient};
 use http::header::{ACCEPT, AUTHORIZATION, COOKIE, LOCATION, RANGE, SET_COOKIE};
 use http::{HeaderMap, Request, StatusCode};
 use http_body_util::BodyExt as _;
@@ -21,6 +21,8 @@ use crate::remotes::{Denied, Remote, TIMEOUT, dial};
 
 /// A day of segments of one second, with dates.
 pub(super) const PLAYLIST_BYTES_MAX: usize = 16 << 20;
+/// How messages name a file, which is no live stream.
+pub(super) const FILE: &str = "the file";
 const REDIRECTS_MAX: usize = 8;
 const COOKIES_MAX: usize = 32;
 
@@ -37,6 +39,7 @@ pub(in crate::remotes) fn check_status(status: StatusCode, what: &str) -> anyhow
         401 | 403 => bail!(Denied(format!(
             "the server refuses the credentials for {what}, or needs some ({status})"
         ))),
+        404 | 410 if what == FILE => bail!("the server does not have it: check the URL ({status})"),
         404 | 410 => bail!(
             "the server does not have {what}: check the URL, and that the stream is live ({status})"
         ),
@@ -98,12 +101,15 @@ impl Response {
 
 impl Client {
     pub(super) async fn new(remote: &Remote) -> anyhow::Result<Self> {
-        let login = basic_login(&remote.url).map(|login| (remote.url.url().clone(), login));
-        Ok(Self {
-            http: dial::http_client(remote.fingerprint).await?,
-            login,
-            cookies: Mutex::default(),
-        })
+        Self::for_url(&remote.url, remote.fingerprint).await
+    }
+
+    pub(super) async fn for_url(
+        url: &RemoteUrl,
+        fingerprint: Option<Fingerprint>,
+    ) -> anyhow::Result<Self> {
+        let login = basic_login(url).map(|login| (url.url().clone(), login));
+        Ok(Self { http: dial::http_client(fingerprint).await?, login, cookies: Mutex::default() })
     }
 
     /// `what` names the resource in messages.

@@ -9,11 +9,13 @@ mod progressive;
 mod segment;
 
 use anyhow::bail;
+use bytes::Bytes;
 use headwater_media::ts::PACKET_BYTES;
 
-use self::client::{Client, PLAYLIST_BYTES_MAX};
+use self::client::{Client, FILE, PLAYLIST_BYTES_MAX};
 pub(super) use self::client::{basic_login, check_status};
-use super::{Connection, Sources};
+use super::{Connection, Sources, dial};
+use crate::remote_url::RemoteUrl;
 
 /// What some bytes are, by their beginning.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -71,4 +73,19 @@ pub(super) async fn pull(sources: &Sources, connection: &Connection) -> anyhow::
         Content::Other(name) => name,
     };
     bail!("the URL gives {found}, and not HLS, MPEG-TS or FLV: ask for the stream's .m3u8 address")
+}
+
+/// A whole file; `None` if it has more than `bytes_max`. The error is the cause, without secrets.
+pub(crate) async fn download(url: &RemoteUrl, bytes_max: usize) -> Result<Option<Bytes>, String> {
+    let whole = async {
+        let client = Client::for_url(url, None).await?;
+        let mut response = client.open(url.url(), None, FILE).await?;
+        while response.more().await? {
+            if response.read.len() > bytes_max {
+                return Ok(None);
+            }
+        }
+        Ok(Some(Vec::from(response.read).into_boxed_slice().into()))
+    };
+    whole.await.map_err(|error| url.redact(&dial::in_words(&error)))
 }
