@@ -14,6 +14,7 @@ const AUDIENCES = { anyone: 'anyone', nobody: 'nobody' };
 const EFFECTS = {
   pull: 'The cluster disconnects from the camera, and its viewers lose the stream.',
   push: 'The restream stops, also while its stream is live.',
+  fallback: 'A fallback that is on ends, and its stream with it. Streams then end soon after their publisher leaves.',
   record:
     'Recording stops. The files stay, but the recordings are no longer listed or played. To keep them, turn the entry off instead.',
   renditions: 'Viewers get only what the publisher sends.',
@@ -32,6 +33,7 @@ const EFFECTS = {
 export const EFFECTS_OF_TURNING_OFF = {
   pull: EFFECTS.pull,
   push: EFFECTS.push,
+  fallback: EFFECTS.fallback,
   record: 'Recording stops. The recordings can still be played, for as long as this entry keeps them.',
 };
 

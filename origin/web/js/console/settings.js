@@ -14,6 +14,7 @@ import { actions, button, emptyState, note, pageHead, pending, row, table } from
 const TITLES = {
   pull: 'Cameras',
   push: 'Restreams',
+  fallback: 'Fallbacks',
   record: 'Recording',
   renditions: 'Renditions',
   'play.rules': 'Player rules',

@@ -1,14 +1,16 @@
 // The tab with a stream's health: what its publisher sends, and what its viewers get.
 import { bitrate, lasted, milliseconds, number } from '../ui.js';
-import { get, queryOf } from './api.js';
+import { get, queryOf, send } from './api.js';
+import { ask } from './dialog.js';
 import { h, render } from './dom.js';
 import { capitalized, count, percent, protocolName } from './format.js';
 import { streamAddress } from './routes.js';
+import { mayManage } from './session.js';
 import { failuresByStream } from './sources.js';
 import { charts, countriesCard } from './stream-history.js';
 import { treeCard } from './stream-tree.js';
 import { refreshThumbnails, thumbnail } from './thumbnails.js';
-import { banner, card, figures, note, pending, pill, tags, unreachableBanner } from './widgets.js';
+import { actions, banner, button, card, figures, note, pending, pill, tags, unreachableBanner } from './widgets.js';
 
 /** @import { Connection, History, Quality, Stream } from './types.js' */
 
@@ -73,6 +75,36 @@ function publisherCard(stream) {
         },
         'stats',
       ),
+    ),
+  );
+}
+
+/** @param {string} name */
+function askToEndFallback(name) {
+  ask(`End the fallback of ${name}?`, {
+    content: [banner('warn', 'The stream ends for its viewers and restreams. A publisher can start it again.')],
+    action: 'End it',
+    isDestructive: true,
+    async submit() {
+      await send('DELETE', `streams/${name}/-/fallback`);
+    },
+  });
+}
+
+/** @param {Stream} stream */
+function fallbackCard(stream) {
+  const hasVideo = stream.tracks?.some(({ kind }) => kind === 'video');
+  return h(
+    'section',
+    { class: 'card publisher', 'aria-label': 'Publisher' },
+    hasVideo && thumbnail(stream.name, true),
+    h(
+      'div',
+      { class: 'pad stack' },
+      h('div', { class: 'head' }, h('h2', {}, 'Publisher'), pill('Away', 'busy')),
+      note('Viewers see the fallback, until a publisher sends a keyframe.'),
+      tags(labelsOf(stream)),
+      mayManage() && actions(button('End the fallback', () => askToEndFallback(stream.name))),
     ),
   );
 }
@@ -146,7 +178,7 @@ export function healthTab(name) {
     render(plots, charts(history));
     render(
       side,
-      stream && publisherCard(stream),
+      stream && (stream.fallback ? fallbackCard(stream) : publisherCard(stream)),
       stream === null && noPublisherCard(name, sources),
       countriesCard(history),
       quality && quality.reporting > 0 && playersCard(quality),

@@ -42,8 +42,8 @@ export function streamView({ name, query }) {
     } finally {
       render(
         state,
-        statePill(stream === null ? 'offline' : (stream?.state ?? 'unknown')),
-        stream?.since && `for ${elapsed(stream.since)}, on ${stream.node}`,
+        statePill(stream === null ? 'offline' : (stream?.state ?? 'unknown'), stream?.fallback),
+        stream?.since && `${stream.fallback ? 'live for' : 'for'} ${elapsed(stream.since)}, on ${stream.node}`,
       );
       await tab.refresh(stream);
     }

@@ -32,7 +32,12 @@ import {
 const SETTINGS_MAX_AGE_MS = 30_000;
 const THUMBNAIL_MAX_AGE_MS = 60_000;
 /** @type {Partial<Record<string, [string, Tone]>>} */
-const STATES = { live: ['Live', 'good'], waiting: ['Publisher away', 'busy'], unknown: ['No answer', 'bad'] };
+const STATES = {
+  live: ['Live', 'good'],
+  fallback: ['Fallback', 'busy'],
+  waiting: ['Publisher away', 'busy'],
+  unknown: ['No answer', 'bad'],
+};
 /** @type {Partial<Record<string, (stream: StreamSummary) => boolean>>} */
 const FILTERS = { live: isLive, offline: (stream) => !isLive(stream), problems: hasProblem };
 const collator = new Intl.Collator('en', { numeric: true });
@@ -47,9 +52,12 @@ function hasProblem({ state, problems }) {
   return problems.length > 0 || ['waiting', 'unknown'].includes(state);
 }
 
-/** @param {string} state */
-export function statePill(state) {
-  const [text, tone] = STATES[state] ?? ['Not live', ''];
+/**
+ * @param {string} state
+ * @param {boolean} [isOnFallback]
+ */
+export function statePill(state, isOnFallback) {
+  const [text, tone] = STATES[isOnFallback ? 'fallback' : state] ?? ['Not live', ''];
   return pill(text, tone);
 }
 
@@ -61,7 +69,8 @@ async function namesInSettings() {
 }
 
 /** @param {StreamSummary} stream */
-function streamRow({ name, state, node, since, protocol, resolution, bitrate: bits, viewers, recording, problems }) {
+function streamRow(stream) {
+  const { name, state, node, since, protocol, resolution, bitrate: bits, viewers, recording, problems } = stream;
   const facts = [node && `on ${node}`, since && elapsed(since), recording && 'recording'];
   const format = [protocol && protocolName(protocol), resolution && `${resolution.width}×${resolution.height}`];
   const created = row(
@@ -78,7 +87,7 @@ function streamRow({ name, state, node, since, protocol, resolution, bitrate: bi
         problems.map((problem) => note(problem, 'warn')),
       ),
     ),
-    statePill(state),
+    statePill(state, stream.fallback),
     h('div', { class: 'nowrap' }, bitrate(bits), note(format.filter(Boolean).join(' · '))),
     h('div', { class: 'nowrap' }, node ? counted(viewers, 'viewer') : '–'),
     actions(node && linkButton('Play', `/play/${name}`, 'small')),

@@ -63,6 +63,7 @@ export interface StreamSummary {
   state: string;
   node?: string;
   since?: string | null;
+  fallback?: boolean;
   protocol?: string | null;
   bitrate?: number | null;
   resolution?: { width: number; height: number } | null;
@@ -83,6 +84,7 @@ export interface Track {
 export interface Stream {
   name: string;
   state: string;
+  fallback?: boolean;
   publisher?: { protocol: string } | null;
   since?: string;
   viewers: number;
