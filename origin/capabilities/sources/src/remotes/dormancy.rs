@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use self::budget::{Budget, Demand, Shortage};
 use self::footprint::Footprint;
 use self::machine::MachineMemory;
-use super::{Connection, Sources};
+use super::{Connection, Sources, State};
 use crate::config::{Pull, ReadySources, SourceLimits};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -191,7 +191,14 @@ pub(super) async fn follow_use(sources: &Sources, connection: &Connection) {
     let _end = EndOnDrop(sources, connection);
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
-        connection.usage.lock().update(sources);
+        // A source that follows another origin's fallback gets its stream only at its first keyframe.
+        let is_connected = connection.state() == State::Connected;
+        let mut usage = connection.usage.lock();
+        if is_connected && usage.broadcast.is_none() {
+            let owned = sources.context.streams.owned(&connection.remote.stream);
+            usage.broadcast = owned.map(|(broadcast, _)| broadcast);
+        }
+        usage.update(sources);
     }
 }
 
