@@ -23,7 +23,8 @@ const SWITCH_MAX_MS = 2000;
 const TONE_HERTZ = 1000;
 const fixture = {};
 const folder = scratchFolder();
-const [image, movie] = [`${folder}/back-soon.png`, `${folder}/loop.mp4`];
+const image = `${folder}/back-soon.png`;
+const movie = `${folder}/loop.mp4`;
 const events = [];
 
 /** Both files are magenta all over, which the test pattern is not. */
@@ -315,7 +316,8 @@ test('a movie plays before the show, moves at a drain and outlives its origin; o
 });
 
 test('a source and a backup encoder go first, an SRT target stays connected, and the duration ends it', async (t) => {
-  const [camera, show] = ['live/camera', 'live/show'];
+  const camera = 'live/camera';
+  const show = 'live/show';
   const other = await startNode('fallback-other');
   t.after(() => other.kill());
   const srt = `srt://127.0.0.1:${other.ports.srt}?streamid=`;
