@@ -1,5 +1,5 @@
-//! A bounds-checked bit reader with Exp-Golomb codes. Remove emulation prevention bytes first
-//! (`nal::unescape`).
+//! Reads and writes bits and Exp-Golomb codes, without emulation prevention bytes: see `nal::unescape`
+//! and `nal::escape`.
 
 use super::CodecError;
 
@@ -130,6 +130,55 @@ impl<'a> BitReader<'a> {
     pub fn se(&mut self) -> Result<i64, CodecError> {
         let code = i64::from(self.ue()?);
         Ok(if code % 2 == 0 { -(code / 2) } else { code / 2 + 1 })
+    }
+}
+
+/// Writes bits, most significant first.
+#[derive(Clone, Default)]
+pub(super) struct BitWriter {
+    bytes: Vec<u8>,
+    /// Bits of the last byte that are not written yet.
+    free: u32,
+}
+
+impl BitWriter {
+    pub(super) fn flag(&mut self, is_set: bool) {
+        if self.free == 0 {
+            self.bytes.push(0);
+            self.free = 8;
+        }
+        self.free -= 1;
+        if let Some(last) = self.bytes.last_mut() {
+            *last |= u8::from(is_set) << self.free;
+        }
+    }
+
+    /// The low `count` bits of `value`.
+    pub(super) fn bits(&mut self, value: u32, count: u32) {
+        for at in (0..count).rev() {
+            self.flag(value.checked_shr(at).unwrap_or(0) & 1 == 1);
+        }
+    }
+
+    /// `ue(v)`.
+    pub(super) fn ue(&mut self, value: u32) {
+        let code = value.saturating_add(1);
+        self.bits(code, 2 * code.ilog2() + 1);
+    }
+
+    /// `se(v)`.
+    pub(super) fn se(&mut self, value: i64) {
+        let code = value.unsigned_abs().saturating_mul(2) - u64::from(value > 0);
+        self.ue(u32::try_from(code).unwrap_or(u32::MAX));
+    }
+
+    pub(super) fn align_with_ones(&mut self) {
+        self.bits(0xff, self.free);
+    }
+
+    /// The bytes, of which the last is filled up with zeros.
+    pub(super) fn finish(self) -> Vec<u8> {
+        self.bytes
     }
 }
 

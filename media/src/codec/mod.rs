@@ -9,6 +9,8 @@ mod assembler;
 pub mod av1;
 pub mod bits;
 mod colors;
+#[doc(hidden)]
+pub mod filler;
 mod frame_times;
 pub mod h264;
 pub mod h265;

@@ -228,6 +228,18 @@ pub fn unescape(unit: &[u8], max: usize) -> Vec<u8> {
     out
 }
 
+/// Reverses [`unescape`].
+pub(super) fn escape(raw: &[u8]) -> Vec<u8> {
+    let mut out = Vec::with_capacity(raw.len());
+    for &byte in raw {
+        if byte <= 3 && out.ends_with(&[0, 0]) {
+            out.push(3);
+        }
+        out.push(byte);
+    }
+    out
+}
+
 /// The size of a length prefix, from the byte of an `avcC` or `hvcC` that has it in its low bits.
 pub(super) fn record_length_size(byte: u8) -> Result<u8, CodecError> {
     match (byte & 3) + 1 {

@@ -49,34 +49,25 @@ pub(crate) fn torture(data: &[u8], mut parse: impl FnMut(&[u8])) {
     }
 }
 
-/// Writes header fields bit by bit.
+/// Writes header fields in one expression.
 #[derive(Clone, Default)]
-pub(crate) struct BitWriter {
-    bytes: Vec<u8>,
-    bits: usize,
-}
+pub(crate) struct BitWriter(super::bits::BitWriter);
 
 impl BitWriter {
     pub(crate) fn bits(mut self, value: u32, count: usize) -> Self {
-        for at in (0..count).rev() {
-            if self.bits.is_multiple_of(8) {
-                self.bytes.push(0);
-            }
-            let bit = (value >> at & 1) as u8;
-            *self.bytes.last_mut().unwrap() |= bit << (7 - self.bits % 8);
-            self.bits += 1;
-        }
+        self.0.bits(value, count as u32);
         self
     }
 
     /// An unsigned Exp-Golomb code.
-    pub(crate) fn ue(self, value: u32) -> Self {
-        self.bits(value + 1, 2 * (value + 1).ilog2() as usize + 1)
+    pub(crate) fn ue(mut self, value: u32) -> Self {
+        self.0.ue(value);
+        self
     }
 
     /// The bytes, with a stop bit.
     pub(crate) fn done(self) -> Vec<u8> {
-        self.bits(1, 1).bytes
+        self.bits(1, 1).0.finish()
     }
 }
 

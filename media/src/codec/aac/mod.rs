@@ -46,6 +46,14 @@ impl AacConfig {
         format!("mp4a.40.{}", self.object_type)
     }
 
+    /// The channel configuration in its header; 0 stands for a program configuration element.
+    pub(super) fn channel_configuration(&self) -> Option<u8> {
+        let mut r = BitReader::new(&self.asc, "AudioSpecificConfig");
+        object_type_of(&mut r).ok()?;
+        sample_rate_of(&mut r).ok()?;
+        r.byte(4).ok()
+    }
+
     /// The configuration of plain AAC-LC with 1024 samples per frame.
     ///
     /// # Errors

@@ -18,16 +18,17 @@ pub(crate) struct HeaderSyntax {
 
 /// §7.3.2.2.
 #[derive(Debug)]
-struct Pps {
+pub(super) struct Pps {
     sps: u8,
-    is_cabac: bool,
-    has_bottom_order: bool,
+    pub(super) is_cabac: bool,
+    pub(super) has_bottom_order: bool,
     /// The default lengths of the two reference lists.
     references: [u32; 2],
     /// Whether slices with one reference list, and with two, have a table of weights.
-    has_weights: [bool; 2],
-    has_deblocking_control: bool,
-    has_redundant_count: bool,
+    pub(super) has_weights: [bool; 2],
+    pub(super) quantizer: i64,
+    pub(super) has_deblocking_control: bool,
+    pub(super) has_redundant_count: bool,
 }
 
 impl Pps {
@@ -40,7 +41,8 @@ impl Pps {
         }
         let references = [list_length(r)?, list_length(r)?];
         let has_weights = [r.flag()?, r.bits(2)? == 1];
-        r.skip_codes(3)?; // quantizers
+        let quantizer = 26 + r.se()?;
+        r.skip_codes(2)?; // other quantizers
         let has_deblocking_control = r.flag()?;
         r.skip(1)?; // constrained_intra_pred_flag
         Ok(Self {
@@ -49,6 +51,7 @@ impl Pps {
             has_bottom_order,
             references,
             has_weights,
+            quantizer,
             has_deblocking_control,
             has_redundant_count: r.flag()?,
         })
@@ -68,9 +71,16 @@ impl HeaderSyntax {
         }
     }
 
+    /// For a slice with this PPS: its format, whether it has chroma, and that set.
+    pub(super) fn sets_for(&self, pps: u8) -> Result<(&NumberingFormat, bool, &Pps), CodecError> {
+        const UNKNOWN: CodecError = CodecError::Unsupported("a slice without its parameter sets");
+        let pps = self.pps.get(&pps).ok_or(UNKNOWN)?.as_ref().map_err(Clone::clone)?;
+        let (format, has_chroma) = self.sps.get(&pps.sps).ok_or(UNKNOWN)?;
+        Ok((format, *has_chroma, pps))
+    }
+
     /// Reads from the start of the NAL unit.
     pub(crate) fn skip_header(&self, r: &mut BitReader<'_>) -> Result<(), CodecError> {
-        const UNKNOWN: CodecError = CodecError::Unsupported("a slice without its parameter sets");
         let (is_reference, kind) = (r.bits(3)? != 0, r.byte(5)?);
         let is_idr = kind == nal_type::IDR;
         if !is_idr && kind != nal_type::SLICE {
@@ -80,12 +90,10 @@ impl HeaderSyntax {
         // P, B, I, SP, SI.
         let slice_type = r.ue_max("slice_type", 9)? as usize % 5;
         let lists = [1, 2, 0, 1, 0][slice_type];
-        let pps = self.pps.get(&r.ue_byte("pic_parameter_set_id", 255)?).ok_or(UNKNOWN)?;
-        let pps = pps.as_ref().map_err(Clone::clone)?;
-        let (format, has_chroma) = self.sps.get(&pps.sps).ok_or(UNKNOWN)?;
+        let (format, has_chroma, pps) = self.sets_for(r.ue_byte("pic_parameter_set_id", 255)?)?;
         skip_numbering(r, format, pps, is_idr)?;
         if lists > 0 {
-            skip_references(r, pps, lists, *has_chroma)?;
+            skip_references(r, pps, lists, has_chroma)?;
         }
         if is_reference {
             skip_marking(r, is_idr)?;

@@ -44,7 +44,7 @@ pub struct Sps {
     pub reorder_declared: bool,
 }
 
-/// The SPS fields needed to read a slice header's numbering.
+/// The SPS fields that a slice's syntax depends on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct NumberingFormat {
     /// `separate_colour_plane_flag`.
@@ -58,6 +58,7 @@ pub(super) struct NumberingFormat {
     pub(super) order_bits: u32,
     /// Whether slices have `delta_pic_order_cnt`.
     pub(super) has_order_deltas: bool,
+    pub(super) macroblocks: u32,
 }
 
 impl Sps {
@@ -129,6 +130,7 @@ impl Sps {
                 order_type,
                 order_bits,
                 has_order_deltas,
+                macroblocks: size.macroblocks,
             },
             vui,
         ))

@@ -1,6 +1,7 @@
 //! Each protocol against real encoders, players and an independent WebRTC implementation.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test fails by panicking")]
 
+mod fillers;
 mod parts;
 mod renditions;
 mod rtmp;
