@@ -1,7 +1,7 @@
 //! A broadcast: one named live stream and its tracks.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
@@ -12,6 +12,7 @@ use crate::ad_break::AdBreak;
 use crate::bus::{Dormancy, Group, Track, TrackShared, TrackWriter};
 use crate::captions::CaptionTracks;
 use crate::codec::MediaKind;
+use crate::hold_back::HoldBack;
 use crate::id::{StreamName, TrackName};
 use crate::limits::BusLimits;
 use crate::rendition::{PlannedRendition, RenditionRequest, Requests};
@@ -53,7 +54,7 @@ struct Shared {
     name: StreamName,
     limits: BusLimits,
     tracks: ArcSwap<Vec<Track>>,
-    /// Sent again when the tracks, their labels, the planned renditions or the dormancy change.
+    /// Sent again when the tracks, their labels, the planned renditions, the hold-back or the dormancy change.
     changes: watch::Sender<BroadcastState>,
     clock_ahead_micros: Arc<AtomicI64>,
     /// See [`Broadcast::left_out`].
@@ -63,6 +64,7 @@ struct Shared {
     ad_breaks: ArcSwap<Vec<AdBreak>>,
     captions: ArcSwapOption<CaptionTracks>,
     dormancy: Arc<Dormancy>,
+    hold_back: OnceLock<HoldBack>,
 }
 
 impl Broadcast {
@@ -86,6 +88,7 @@ impl Broadcast {
             ad_breaks: ArcSwap::default(),
             captions: ArcSwapOption::empty(),
             dormancy: Arc::default(),
+            hold_back: OnceLock::new(),
         };
         Self { shared: Arc::new(shared) }
     }
@@ -280,6 +283,19 @@ impl Broadcast {
     #[must_use]
     pub fn watch_rendition_requests(&self) -> RequestWatch {
         RequestWatch { requests: self.shared.rendition_requests.subscribe() }
+    }
+
+    /// Its players' hold-back, from its first group on. An owner of an older release fixes none.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn hold_back(&self) -> Option<HoldBack> {
+        self.shared.hold_back.get().copied()
+    }
+
+    /// Only the first call has an effect.
+    #[doc(hidden)]
+    pub fn fix_hold_back(&self, hold_back: HoldBack) {
+        self.shared.changes.send_if_modified(|_| self.shared.hold_back.set(hold_back).is_ok());
     }
 
     /// Its recent and coming ad breaks, by start.

@@ -8,6 +8,8 @@ pub mod broadcast;
 pub mod bus;
 #[doc(hidden)]
 pub mod captions;
+#[doc(hidden)]
+pub mod clock_step;
 pub mod codec;
 mod deprecated;
 #[doc(hidden)]
@@ -16,6 +18,7 @@ pub mod flow;
 pub mod fmp4;
 pub mod frame;
 pub mod handover;
+mod hold_back;
 pub mod id;
 pub mod language;
 pub mod limits;
@@ -32,6 +35,8 @@ pub use broadcast::{Broadcast, BroadcastState, BroadcastWatch};
 pub use bus::{Cursor, Group, GroupHeader, Item, Start, Track, TrackWriter};
 pub use codec::{Codec, MediaKind};
 pub use frame::Frame;
+#[doc(hidden)]
+pub use hold_back::HoldBack;
 pub use id::{ConfigVersion, DiscontinuitySeq, Epoch, GroupSeq, SessionId, StreamName, TrackName};
 pub use language::Language;
 pub use rendition::{PlannedRendition, RenditionProblem, RenditionRequest};

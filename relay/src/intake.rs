@@ -308,6 +308,9 @@ impl Intake {
             self.floor = self.highest;
             self.broadcast.send_replace(Broadcast::new(self.name.clone(), self.limits));
         }
+        if let Some(hold_back) = trailer.hold_back {
+            self.broadcast.borrow().fix_hold_back(hold_back);
+        }
         // First, so that a transcoded track is never taken for a published one.
         self.update_renditions();
         self.take_list(entries, &trailer.labels);

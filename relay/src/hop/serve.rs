@@ -404,7 +404,8 @@ impl StreamSender {
         let route = own.map_or(path.route.clone(), |own| path.route.through(own));
         let message = Message::Tracks { id: self.wanted.id, epoch, state, tracks, route };
         let renditions = self.broadcast.renditions().to_vec();
-        encode_with_trailer(&message, &Trailer { labels, renditions })
+        let hold_back = self.broadcast.hold_back();
+        encode_with_trailer(&message, &Trailer { labels, renditions, hold_back })
     }
 
     /// Updates the list of tracks and starts to send new ones.

@@ -5,15 +5,18 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use headwater_media::{
-    BroadcastState, Epoch, GroupSeq, Labels, MediaKind, PlannedRendition, StreamName, TrackName,
-    WallTime,
+    BroadcastState, Epoch, GroupSeq, HoldBack, Labels, MediaKind, PlannedRendition, StreamName,
+    TrackName, WallTime,
 };
 
 use crate::route::{ROUTE_NODES_MAX, Route};
 
 use super::input::{put_bytes, put_len, put_option};
 use super::labels::{put_labels, read_labels};
-use super::renditions::{WantedRendition, put_planned, put_wanted, read_planned, read_wanted};
+use super::renditions::{
+    WantedRendition, put_hold_back, put_planned, put_wanted, read_hold_back, read_planned,
+    read_wanted,
+};
 use super::{
     Input, MESSAGE_BYTES_MAX, TEXT_BYTES_MAX, TRACKS_MAX, WireError, put_text, put_uint, zigzag,
 };
@@ -262,6 +265,7 @@ pub(crate) struct Trailer {
     /// One for each entry.
     pub(crate) labels: Vec<Labels>,
     pub(crate) renditions: Vec<PlannedRendition>,
+    pub(crate) hold_back: Option<HoldBack>,
 }
 
 /// Anything that arrives on the control stream.
@@ -303,6 +307,7 @@ pub(crate) fn encode_with_trailer(message: &Message, trailer: &Trailer) -> Bytes
             put_labels(&mut body, trailer.labels.get(index).unwrap_or(&Labels::default()));
         }
         put_planned(&mut body, &trailer.renditions);
+        trailer.hold_back.inspect(|hold_back| put_hold_back(&mut body, *hold_back));
     }
     framed(kind, &body)
 }
@@ -498,6 +503,9 @@ fn read_received(kind: u64, input: &mut Input<'_>) -> Result<Option<Received>, W
         trailer.labels = tracks.iter().map(|_| read_labels(input)).collect::<Result<_, _>>()?;
         if !input.is_empty() {
             trailer.renditions = read_planned(input)?;
+        }
+        if !input.is_empty() {
+            trailer.hold_back = Some(read_hold_back(input)?);
         }
     }
     Ok(Some(Received::Message(message, trailer)))

@@ -1,11 +1,11 @@
-//! The encoding of planned renditions, and of a child's requests for them.
+//! The encoding of planned renditions, of a child's requests for them, and of their players' hold-back.
 
 use std::time::Duration;
 
 use bytes::{BufMut, BytesMut};
 use headwater_media::codec::Resolution;
 use headwater_media::rendition::RENDITIONS_MAX;
-use headwater_media::{ConfigVersion, PlannedRendition, RenditionProblem, TrackName};
+use headwater_media::{ConfigVersion, HoldBack, PlannedRendition, RenditionProblem, TrackName};
 
 use super::control::track;
 use super::input::put_len;
@@ -54,6 +54,16 @@ pub(super) fn read_planned(input: &mut Input<'_>) -> Result<Vec<PlannedRendition
             },
         })
     })
+}
+
+pub(super) fn put_hold_back(out: &mut BytesMut, hold_back: HoldBack) {
+    put_uint(out, hold_back.part_micros().unsigned_abs());
+    out.put_u8(hold_back.has_ladder().into());
+}
+
+pub(super) fn read_hold_back(input: &mut Input<'_>) -> Result<HoldBack, WireError> {
+    let part_micros: u32 = input.small("part target")?;
+    Ok(HoldBack::new(part_micros.into(), input.flag("ladder")?))
 }
 
 pub(super) fn put_wanted(out: &mut BytesMut, wanted: &[WantedRendition]) {

@@ -349,7 +349,7 @@ fn labels_are_a_trailer_of_the_track_list() {
         Labels { language: None, range: VideoRange::Pq },
         Labels { language: Language::parse("de"), range: VideoRange::Sdr },
     ];
-    let labeled = Trailer { labels, renditions: Vec::new() };
+    let labeled = Trailer { labels, ..Trailer::default() };
     let bytes = encode_with_trailer(&message, &labeled);
     let trailer = b"\x00\x02\x01\x02de\x00\x00";
     let body = bytes[2..].strip_suffix(trailer).unwrap();
@@ -379,7 +379,14 @@ fn labels_are_a_trailer_of_the_track_list() {
         longer[2..],
         [&bytes[2..bytes.len() - 1], &[1, 1, b'r', 64, 36, 100, 7, 1, 2]].concat()
     );
-    assert_eq!(decode_received(&longer), Ok((with(planned), longer.len())));
+    assert_eq!(decode_received(&longer), Ok((with(planned.clone()), longer.len())));
+
+    let hold_back = Some(headwater_media::HoldBack::new(135_000, true));
+    let fixed = Trailer { hold_back, ..planned };
+    let longest = encode_with_trailer(&message, &fixed);
+    assert_eq!(longest[2..], [&longer[2..], &[0x80, 0x02, 0x0f, 0x58, 1]].concat());
+    assert_eq!(decode_received(&longest), Ok((with(fixed), longest.len())));
+    assert_eq!(decode_message(&longest), Ok((Some(message), longest.len())), "for older nodes");
 }
 
 #[test]

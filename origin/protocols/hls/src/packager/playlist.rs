@@ -2,10 +2,9 @@
 //! the other renditions.
 
 use std::fmt::Write as _;
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use headwater_media::AdBreak;
+use headwater_media::{AdBreak, HoldBack};
 
 use super::ad_breaks::write_interstitials;
 use super::protection::{Keys, tags_for_shaka};
@@ -14,23 +13,13 @@ use super::splices::Splices;
 
 /// The first line of every playlist.
 pub const FIRST_LINE: &str = "#EXTM3U\n";
-/// `PART-HOLD-BACK` in parts: the minimum that RFC 8216bis recommends.
-const HOLD_BACK_PARTS: i64 = 3;
-/// Maximum difference between the part targets of renditions, caused by rounding to whole frames.
-const PART_STEP_MICROS: i64 = 50_000;
-/// The part targets that the default of 135 ms gives: four frames at 30 fps, three at 25, six of audio.
-const DEFAULT_PARTS_MICROS: RangeInclusive<i64> = 100_001..=135_000;
-
 /// `PART-HOLD-BACK` for the longest `part_target` of a stream. Rounded up, because
 /// `EXT-X-SERVER-CONTROL` must be identical in all its playlists (RFC 8216bis, 6.2.4).
 #[must_use]
 pub fn hold_back_micros(part_target: i64) -> i64 {
-    if DEFAULT_PARTS_MICROS.contains(&part_target) {
-        return HOLD_BACK_PARTS * DEFAULT_PARTS_MICROS.end();
-    }
-    let steps = (part_target + PART_STEP_MICROS - 1) / PART_STEP_MICROS;
-    HOLD_BACK_PARTS * steps * PART_STEP_MICROS
+    HoldBack::new(part_target, false).micros(0)
 }
+
 /// `CAN-SKIP-UNTIL` in target durations: the minimum that RFC 8216bis allows.
 const SKIP_UNTIL_TARGETS: i64 = 6;
 /// Parts are listed for segments within this many target durations of the live edge.
@@ -52,10 +41,9 @@ pub struct Report {
 pub struct Siblings {
     /// Their positions.
     pub reports: Vec<Report>,
-    /// The longest part target of all renditions, in microseconds.
+    /// The longest part target that a rendition may have, in microseconds; 0 for the playlist's own.
     pub part_target_micros: i64,
-    /// Whether the stream has a ladder. Its players hold back one segment more: at a switch they
-    /// load the newest segment again, and a browser that already plays it freezes until the next.
+    /// Whether the stream began with a ladder. Its players hold back one segment more.
     pub has_ladder: bool,
     /// The stream's ad breaks.
     pub ad_breaks: Arc<Vec<AdBreak>>,
@@ -184,17 +172,16 @@ fn header(out: &mut String, snapshot: &Snapshot, target: i64, siblings: &Sibling
         let _ = write!(out, ",CAN-SKIP-UNTIL={}", Seconds(target * SKIP_UNTIL_TARGETS * 1_000_000));
     }
     // Add a microsecond, because clients compute three part targets in floating point.
-    let longest = part_target.max(siblings.part_target_micros);
-    let for_switches = if siblings.has_ladder { target * 1_000_000 } else { 0 };
-    let hold_back = Seconds(hold_back_micros(longest) + for_switches + 1);
+    let longest = match siblings.part_target_micros {
+        0 => part_target,
+        longest => longest,
+    };
+    let hold_back = Seconds(HoldBack::new(longest, siblings.has_ladder).micros(target) + 1);
     line(out, format_args!(",PART-HOLD-BACK={hold_back}"));
     line(out, format_args!("#EXT-X-PART-INF:PART-TARGET={}", Seconds(part_target)));
     if let Some(first) = snapshot.listed().first() {
         line(out, format_args!("#EXT-X-MEDIA-SEQUENCE:{}", first.seq));
         line(out, format_args!("#EXT-X-DISCONTINUITY-SEQUENCE:{}", first.discontinuity));
-    }
-    if snapshot.all_independent() {
-        line(out, format_args!("#EXT-X-INDEPENDENT-SEGMENTS"));
     }
 }
 

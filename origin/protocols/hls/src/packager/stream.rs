@@ -3,8 +3,8 @@
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
@@ -12,7 +12,9 @@ use bytes::Bytes;
 use dashmap::{DashMap, Entry};
 use futures_util::future::OptionFuture;
 use headwater_live::streams::Streams;
-use headwater_media::{Broadcast, BroadcastState, MediaKind, StreamName, Track, TrackName};
+use headwater_media::{
+    Broadcast, BroadcastState, HoldBack, MediaKind, StreamName, Track, TrackName,
+};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -65,9 +67,8 @@ pub struct StreamRenditions {
     /// Video, then audio.
     audience: Mutex<[Option<Audience>; 2]>,
     multivariant: Latest,
-    /// The longest part target of any rendition so far, in microseconds.
-    part_target: AtomicI64,
-    had_ladder: AtomicBool,
+    /// As the first playlist had it.
+    hold_back: OnceLock<HoldBack>,
     /// The second of `age` in which audio was last requested, plus one.
     audio_requested: AtomicU64,
     /// The previous broadcast's renditions, while they linger.
@@ -166,10 +167,6 @@ impl StreamRenditions {
     #[must_use]
     pub fn siblings(&self, name: &TrackName) -> Siblings {
         let list = self.list.load();
-        let parts = list.iter().map(|one| one.version().snapshot().part_target_micros()).max();
-        // Never decreases, even if the rendition with the longest parts is removed.
-        let before = self.part_target.fetch_max(parts.unwrap_or(0), Ordering::Relaxed);
-        let part_target_micros = before.max(parts.unwrap_or(0));
         let planned = self.broadcast.renditions();
         let is_published =
             |other: &&Arc<Rendition>| planned.iter().all(|plan| plan.name != *other.name());
@@ -190,10 +187,24 @@ impl StreamRenditions {
         if let Some(more) = super::subtitles::reports(self) {
             reports.extend(more);
         }
-        // Never reverts either.
-        let has_ladder = planned.iter().any(|plan| plan.is_listed);
-        let has_ladder = self.had_ladder.fetch_or(has_ladder, Ordering::Relaxed) || has_ladder;
-        Siblings { reports, part_target_micros, has_ladder, ad_breaks: self.broadcast.ad_breaks() }
+        let hold_back = self.hold_back.get_or_init(|| self.first_hold_back());
+        Siblings {
+            reports,
+            part_target_micros: hold_back.part_micros(),
+            has_ladder: hold_back.has_ladder(),
+            ad_breaks: self.broadcast.ad_breaks(),
+        }
+    }
+
+    /// The owner's hold-back. One of an older release fixes none, and this node goes by the tracks.
+    fn first_hold_back(&self) -> HoldBack {
+        self.broadcast.hold_back().unwrap_or_else(|| {
+            let tracks = self.broadcast.tracks();
+            let configs = tracks.iter().filter_map(Track::config);
+            let longest = configs.map(|config| config.parts.target(config.rate).micros()).max();
+            let has_ladder = self.broadcast.renditions().iter().any(|plan| plan.is_listed);
+            HoldBack::new(longest.unwrap_or(0), has_ladder)
+        })
     }
 
     pub(crate) fn surroundings(&self, name: &TrackName) -> Surroundings {
@@ -362,8 +373,7 @@ impl Packager {
             audience: Mutex::default(),
             periods: Mutex::default(),
             multivariant: Latest::default(),
-            part_target: AtomicI64::new(0),
-            had_ladder: AtomicBool::default(),
+            hold_back: OnceLock::new(),
             audio_requested: AtomicU64::new(0),
             previous: ArcSwapOption::empty(),
         });

@@ -546,21 +546,13 @@ fn parts_that_begin_with_a_keyframe_are_independent() {
     rig.group_of_seconds(2);
     rig.independent = false;
     let before = text(&rig.end_group());
-    assert!(before.contains("#EXT-X-INDEPENDENT-SEGMENTS"));
+    assert!(!before.contains("INDEPENDENT-SEGMENTS"), "a reload could not take that back");
     let parts = lines(&before, "#EXT-X-PART:");
     assert!(parts[0].ends_with(",INDEPENDENT=YES"));
     assert!(parts[1..].iter().all(|part| !part.contains("INDEPENDENT")));
     rig.group_of_seconds(2);
     let after = text(&rig.end_group());
-    assert!(!after.contains("#EXT-X-INDEPENDENT-SEGMENTS"), "a continuation is not independent");
     assert_eq!(after.matches("INDEPENDENT=YES").count(), 1);
-    rig.independent = true;
-    for _ in 0..12 {
-        rig.group_of_seconds(2);
-        rig.end_group();
-    }
-    let later = text(&rig.end_group());
-    assert!(later.contains("#EXT-X-INDEPENDENT-SEGMENTS"), "it is no longer listed");
 }
 
 #[test]
