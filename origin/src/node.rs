@@ -73,9 +73,6 @@ const EMPTY_SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the samples of histograms wait to be counted, unless metrics are requested.
 const METRICS_UPKEEP_INTERVAL: Duration = Duration::from_secs(2);
 
-/// A system clock step larger than this is logged.
-const CLOCK_STEP_MICROS: i64 = 2_000_000;
-
 /// A node whose listeners are bound.
 pub struct Node {
     app: Arc<App>,
@@ -283,6 +280,15 @@ impl Node {
         if tree.cluster.ephemeral {
             background.spawn(fail_on_removal(app.cluster.clone(), app.health.clone()));
         }
+        // Before any capability can publish.
+        let (reloaded, video_options) =
+            (Arc::downgrade(&context), options::video(app.config.tree()));
+        let ladder_of = move |stream: &_| {
+            let ladder =
+                reloaded.upgrade().map(|context| options::ladder(&context.config(), stream));
+            ladder.unwrap_or_default()
+        };
+        app.streams.use_video_transcoder(video::for_ingest(&video_options, ladder_of.clone()));
         for capability in &capabilities.all {
             background.spawn(Arc::clone(capability).run());
         }
@@ -295,11 +301,9 @@ impl Node {
         background.spawn(sweep(Arc::clone(&app)));
         background.spawn(Clustered::run(app.cluster.clone(), app.streams.clone(), news));
         background.spawn(audio::resume_bridges(app.streams.clone(), app.bridges.clone()));
-        let reloaded = Arc::clone(&context);
-        let ladder_of = move |stream: &_| options::ladder(&reloaded.config(), stream);
         background.spawn(video::follow(
             app.streams.clone(),
-            options::video(app.config.tree()),
+            video_options,
             ladder_of,
             context.reloads.clone(),
         ));
@@ -422,7 +426,9 @@ fn supervise(
 }
 
 async fn sweep(app: Arc<App>) {
-    let (mut warned, mut changes, mut upkeep_at) = (false, app.streams.watch(), Instant::now());
+    let (mut changes, mut upkeep_at) = (app.streams.watch(), Instant::now());
+    // A source may begin before the first tick, and must know that sweeps will come.
+    app.streams.sweep();
     loop {
         changes.mark_unchanged();
         if app.streams.is_empty() {
@@ -433,14 +439,9 @@ async fn sweep(app: Arc<App>) {
         } else {
             tick::next(SWEEP_INTERVAL).await;
         }
-        let off = app.clock.off_by();
-        if !warned && off.abs() > CLOCK_STEP_MICROS {
-            warned = true;
-            tracing::warn!(
-                seconds = off / 1_000_000,
-                "the system clock was stepped since this node started: \
-                 its timestamps, including those in playlists, are off by this much until it restarts"
-            );
+        if let Some(micros) = app.clock.follow_system() {
+            let seconds = micros as f64 / 1e6;
+            tracing::warn!(seconds, "the system clock was set: dates follow it from now on");
         }
         if app.sfu.load().as_ref().is_some_and(|sfu| sfu.has_failed()) {
             app.health.failed("webrtc", "a worker has ended: restart the node");

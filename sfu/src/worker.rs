@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::sync::OnceLock;
 use std::time::{Instant, SystemTime};
 
+use headwater_media::clock_step;
 use headwater_media::frame::FrameSlot;
 use headwater_media::{Cursor, Item, SessionId, Track, WallTime};
 use quinn_udp::{RecvMeta, UdpSocketState};
@@ -243,16 +244,17 @@ async fn read_feed(id: FeedId, mut cursor: Cursor, context: Rc<Context>) {
     }
 }
 
-/// Reads both clocks. Wall time is read once and then advanced monotonically, like the clock that
-/// stamps arriving frames, so a system clock step does not appear as delay.
+/// Reads both clocks. Wall time is read once and then advanced monotonically, and steps with the
+/// clock that stamps arriving frames, so a system clock step does not appear as delay.
 fn now() -> Now {
     static START: OnceLock<Now> = OnceLock::new();
     let instant = Instant::now();
     let start = START.get_or_init(|| {
         let wall = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        Now { instant, wall: WallTime(i64::try_from(wall.as_micros()).unwrap_or(i64::MAX)) }
+        let wall = WallTime(i64::try_from(wall.as_micros()).unwrap_or(i64::MAX));
+        Now { instant, wall: wall.plus_micros(-clock_step::micros()) }
     });
-    Now { instant, wall: start.wall_at(instant) }
+    Now { instant, wall: start.wall_at(instant).plus_micros(clock_step::micros()) }
 }
 
 /// Runs a worker until its command channel closes, then closes its sessions.

@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use headwater_media::bus::FrameRef;
 use headwater_media::codec::Codec;
+use headwater_media::codec::filler::is_filler;
 use headwater_media::{Frame, Track};
 
 /// The payloads of one frame.
@@ -56,7 +57,7 @@ const PICTURE_ID_MASK: u16 = 0x7fff;
 const PICTURE_IDS_PER_GROUP: u64 = 1_024;
 
 /// The payloads of a frame, packetized on first use. `None` for a codec that WebRTC does not
-/// support.
+/// support, and for a filler.
 ///
 /// VP8 and VP9 receivers derive frame dependencies from picture ids, so each id is the previous
 /// frame's plus one. If the previous frame was never sent, no receiver notices a jump.
@@ -67,6 +68,10 @@ pub(crate) fn packets(
 ) -> Option<Arc<Packets>> {
     let slot = frame.slot()?;
     let codec = &frame.group.header().config.codec;
+    // A filler comes late, which would make players add latency, and they hold the last frame anyway.
+    if slot.events().is_empty() && is_filler(codec, &slot.frame().payload) {
+        return None;
+    }
     let picture_id = match codec {
         Codec::Vp8(_) | Codec::Vp9(_) => {
             let previous = previous(track, frame).and_then(|previous| {

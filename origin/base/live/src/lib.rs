@@ -21,7 +21,11 @@ pub mod sessions;
 #[doc(hidden)]
 pub mod share;
 pub mod slots;
+#[doc(hidden)]
+pub mod still;
 pub mod streams;
+#[doc(hidden)]
+pub mod video_transcoder;
 
 #[doc(hidden)]
 pub use metric_help::METRICS;

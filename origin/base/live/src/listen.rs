@@ -2,8 +2,9 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::time::Duration;
 
-use socket2::{Domain, Socket, Type};
+use socket2::{Domain, SockRef, Socket, TcpKeepalive, Type};
 
 /// Connections that wait to be accepted.
 const BACKLOG: i32 = 1_024;
@@ -39,6 +40,19 @@ pub fn tcp(address: SocketAddr) -> io::Result<tokio::net::TcpListener> {
 /// Converts an IPv4-mapped peer address, as reported by sockets on `[::]`, to plain IPv4.
 pub fn unmapped(address: SocketAddr) -> SocketAddr {
     SocketAddr::new(address.ip().to_canonical(), address.port())
+}
+
+/// Has the system probe an idle connection, and end it if the peer has not answered within about `timeout`.
+///
+/// # Errors
+/// The system refuses.
+#[doc(hidden)]
+pub fn probe_when_idle(stream: &tokio::net::TcpStream, timeout: Duration) -> io::Result<()> {
+    const PROBES: u32 = 4;
+    let interval = (timeout / (PROBES + 1)).max(Duration::from_secs(1));
+    let probes =
+        TcpKeepalive::new().with_time(interval).with_interval(interval).with_retries(PROBES);
+    SockRef::from(stream).set_tcp_keepalive(&probes)
 }
 
 #[cfg(test)]

@@ -19,7 +19,14 @@ pub const METRICS: &[(&str, &str)] = &[
         "Idle connections evicted for new ones because their listener was full.",
     ),
     ("headwater_ingest_dropped_total", "Publishers' frames dropped, by reason."),
-    ("headwater_ingest_mended_total", "Publishers' timestamps corrected, by reason."),
+    (
+        "headwater_ingest_mended_total",
+        "Publishers' timestamps corrected, and frames added or removed to keep their time, by reason.",
+    ),
+    (
+        "headwater_ingest_still_failures_total",
+        "Pauses of video for which no keyframes could be encoded.",
+    ),
     ("headwater_publish_refused_total", "Publishers refused, by reason."),
     ("headwater_sessions", "Open sessions, by role and protocol."),
     ("headwater_sessions_refused_total", "Sessions refused, by reason."),

@@ -9,7 +9,7 @@ mod standby;
 mod table;
 mod transcoded;
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use headwater_media::flow::ReceiveStats;
 use headwater_media::handover::Extension;
 use headwater_media::limits::BusLimits;
 use headwater_media::upstream::Upstream;
-use headwater_media::{Broadcast, Epoch, SessionId, StreamName, TrackName, WallTime};
+use headwater_media::{Broadcast, Epoch, SessionId, StreamName, TrackName, WallTime, clock_step};
 use thiserror::Error;
 use tokio::sync::watch;
 
@@ -32,6 +32,7 @@ pub use crate::deprecated::streams::*;
 use crate::events::SharedEventSettings;
 use crate::ingest::{CueObserver, EndReason, IngestOptions, PlacedCue};
 use crate::ownership::{ClaimError, OwnerUpdate, Ownership, PauseDetector};
+use crate::video_transcoder::{SharedTranscoder, VideoTranscoder};
 
 /// What happens to a second publisher on a live name (`[ingest] policy`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -86,6 +87,9 @@ const SETTLE_AFTER_MICROS: i64 = 1_000_000;
 /// Reconnect window of a stream that never had a frame. No viewer waits for it, so its name and
 /// slot are freed early; a publisher that retries at once still gets them.
 const EMPTY_STREAM_WINDOW: Duration = Duration::from_secs(1);
+
+/// A publisher that has sent a frame since keeps its own time.
+const SILENCE_MIN: Duration = Duration::from_millis(100);
 
 /// Time for a source to connect. Players give up on a playlist after ten seconds.
 const ON_DEMAND_WAIT: Duration = Duration::from_secs(6);
@@ -159,6 +163,11 @@ struct Shared {
     redundancy: OnceLock<Arc<dyn Redundancy>>,
     on_demand: OnceLock<DemandObserver>,
     event_settings: SharedEventSettings,
+    transcoder: SharedTranscoder,
+    /// The steps of the clock that the streams have followed.
+    clock_step_micros: AtomicI64,
+    /// Whether [`Streams::sweep`] has been called, so that frames may wait for it.
+    is_swept: AtomicBool,
 }
 
 type DemandObserver = Box<dyn Fn(&StreamName) -> bool + Send + Sync>;
@@ -185,6 +194,9 @@ impl Streams {
             redundancy: OnceLock::new(),
             on_demand: OnceLock::new(),
             event_settings: Arc::default(),
+            transcoder: Arc::default(),
+            is_swept: AtomicBool::new(false),
+            clock_step_micros: AtomicI64::new(clock_step::micros()),
             options,
         };
         Self { shared: Arc::new(shared) }
@@ -199,6 +211,12 @@ impl Streams {
     /// whether that starts the stream. Only the first call has an effect.
     pub fn observe_demand(&self, observer: impl Fn(&StreamName) -> bool + Send + Sync + 'static) {
         self.shared.on_demand.get_or_init(|| Box::new(observer));
+    }
+
+    /// Only the first call has an effect.
+    #[doc(hidden)]
+    pub fn use_video_transcoder(&self, transcoder: VideoTranscoder) {
+        self.shared.transcoder.get_or_init(|| transcoder);
     }
 
     /// Starts a stream that is pulled on demand. Returns how long a viewer should wait for it: zero for other streams.
@@ -407,9 +425,26 @@ impl Streams {
         });
     }
 
-    /// Ends broadcasts whose reconnect window has expired, and reserves group numbers for those
-    /// that are running out. Call it a few times per second.
+    /// Fills the pause of a silent publisher, unless another stands by and waits for that silence.
+    fn fill_by_clock(&self, stream: &Published, now: WallTime) {
+        let has_standby = || {
+            let redundancy = self.shared.redundancy.get();
+            redundancy.is_some_and(|redundancy| redundancy.has_standby(stream.broadcast.name()))
+        };
+        if stream.silence(now).is_some_and(|silence| silence >= SILENCE_MIN) && !has_standby() {
+            stream.core.lock().fill_by_clock(now);
+        }
+    }
+
+    /// Ends broadcasts whose reconnect window has expired, fills the pauses of silent publishers, and
+    /// reserves group numbers for streams that are running out. Call it a few times per second.
     pub fn sweep(&self) {
+        self.shared.is_swept.store(true, Ordering::Relaxed);
+        let steps = clock_step::micros();
+        let step = steps - self.shared.clock_step_micros.swap(steps, Ordering::Relaxed);
+        if step != 0 {
+            self.shared.table.streams.iter_mut().for_each(|mut stream| stream.step_clock(step));
+        }
         let now = self.shared.clock.now();
         let window = self.shared.options.reconnect_window;
         let ended = self.end_where(|stream| {
@@ -429,6 +464,7 @@ impl Streams {
                     stream.settle(None);
                 }
                 stream.add_gap_markers(now);
+                self.fill_by_clock(stream, now);
             }
             if stream.publisher.is_some() {
                 let numbers = stream.core.lock().numbers();

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use headwater_cluster::command::Role;
 use headwater_http::Problem;
 use headwater_http::api::{Call, Json, Scope};
+use headwater_media::clock_step;
 use headwater_observe::Load;
 use http::Method;
 use http::StatusCode;
@@ -76,7 +77,8 @@ async fn node(site: Arc<Site>, call: Call) -> Result<Json<Node>, Problem> {
             Role::Relay => "relay",
         },
         state: if site.context.is_draining() { "draining" } else { "running" },
-        uptime_seconds: app.clock.now().micros_since(app.started) / 1_000_000,
+        uptime_seconds: (app.clock.now().micros_since(app.started) - clock_step::micros())
+            / 1_000_000,
         open: app.access.is_open(),
         protected: app.access.is_protected(),
         operator: call.is_operator(),

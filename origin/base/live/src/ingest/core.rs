@@ -1,19 +1,24 @@
 //! The ingest state of one stream: its tracks, its sequence numbers and its publisher's session.
 //!
-//! A frame passes through `source_clock` (timestamp mapping), `grouping` (group boundaries) and
-//! `timeline` (final times) onto the bus.
+//! A frame passes through `source_clock` (timestamp mapping), `pauses` (missing and surplus frames),
+//! `grouping` (group boundaries) and `timeline` (final times) onto the bus.
 
 mod angle;
 mod bitrate;
 mod boundary;
+mod clock_step;
 mod codec_warning;
 mod events;
 mod grouping;
+mod hold_back;
 mod numbering;
+mod opening;
 mod outage;
+mod pauses;
 mod reconnect;
 mod reorder;
 mod target_duration;
+mod timing_faults;
 mod track;
 
 use std::collections::BTreeMap;
@@ -36,14 +41,18 @@ pub(crate) use reconnect::{GapMarker, write_gap_marker};
 use self::bitrate::BitrateMeter;
 use self::boundary::Boundary;
 use self::codec_warning::codec_warning;
+use self::opening::Opening;
 use self::outage::OutageDetector;
 use self::reconnect::{RESUME_DISTANCE_MICROS, ResumePoint};
 use self::target_duration::TargetDuration;
-use self::track::{MappedFrame, OutputTrack, SessionTrack};
+use self::timing_faults::TimingFaults;
+pub(super) use self::track::MappedFrame;
+use self::track::{Keeper, OutputTrack, SessionTrack};
 use super::source_clock::{SourceClock, Verdict};
 use super::types::{IngestOptions, PushError, RawFrame, TrackId};
 use crate::events::{Schedule, SharedEventSettings};
 use crate::ownership::{InheritedTiming, PartTarget};
+use crate::video_transcoder::SharedTranscoder;
 
 /// Key of the intra refresh warning.
 const INTRA_REFRESH: &str = "intra_refresh";
@@ -55,6 +64,10 @@ const KEYFRAME_CAUSES: [&str; 3] = [INTRA_REFRESH, NO_PARAMETER_SETS, "rtmp_no_v
 const CADENCE_WAIT_MICROS: i64 = 500_000;
 /// A track ends if a new publisher has not announced it within this time.
 const ABANDONED_TRACK_MICROS: i64 = 5_000_000;
+
+/// A PTS that is further from its DTS is invalid, unless a pause lies between them.
+const SHOWN_LATER_MAX_MICROS: i64 = 10_000_000;
+const PAUSE_MAX_MICROS: i64 = 3_600_000_000;
 
 /// How far a plausible cue is ahead of the newest frame.
 const CUE_LEAD_MICROS: std::ops::Range<i64> = -60_000_000..600_000_000;
@@ -79,6 +92,8 @@ pub(crate) struct StreamCore {
     warnings: BTreeMap<&'static str, String>,
     settings: SharedEventSettings,
     schedule: Option<Box<Schedule>>,
+    transcoder: SharedTranscoder,
+    awaits_bursts: bool,
 }
 
 struct Session {
@@ -116,6 +131,13 @@ struct Session {
     encoder_clock: Option<i64>,
     /// From capture to arrival, by the encoder's clock.
     measured_delay: Option<i64>,
+    /// How far the stream has got, in microseconds: the newest DTS of any track, or more by the clock.
+    reached: i64,
+    /// The value of `reached` from which a track may have a pause to fill.
+    check_at: i64,
+    faults: TimingFaults,
+    /// In the first session of a broadcast, until there is a leader.
+    opening: Option<Opening>,
 }
 
 fn end_micros(outputs: &[OutputTrack]) -> Option<i64> {
@@ -139,6 +161,8 @@ impl StreamCore {
             warnings: BTreeMap::new(),
             settings: SharedEventSettings::default(),
             schedule: None,
+            transcoder: SharedTranscoder::default(),
+            awaits_bursts: false,
         }
     }
 
@@ -175,6 +199,10 @@ impl StreamCore {
         self.zero = self.zero.or(zero);
         self.target.keep(target_duration_s);
         self.inherited_parts.extend(parts);
+    }
+
+    pub(crate) fn use_transcoder(&mut self, transcoder: SharedTranscoder) {
+        self.transcoder = transcoder;
     }
 
     /// Whether it continues another node's broadcast. Valid only before the first session.
@@ -254,6 +282,7 @@ impl StreamCore {
         self.epoch = self.numbers.epoch;
         self.gap_markers = 0;
         self.warnings.clear();
+        let is_new = self.end_micros().is_none();
         let zero = *self.zero.get_or_insert_with(|| SourceClock::zero_for(now));
         self.session = Some(Session {
             id,
@@ -278,6 +307,10 @@ impl StreamCore {
             captions: None,
             encoder_clock: None,
             measured_delay: None,
+            reached: 0,
+            check_at: 0,
+            faults: TimingFaults::default(),
+            opening: (self.awaits_bursts && is_new).then(Opening::default),
         });
         self.erase_captions(now);
         self.broadcast.set_state(BroadcastState::Live);
@@ -300,6 +333,9 @@ impl StreamCore {
     pub(crate) fn halt(&mut self, epoch: Epoch) -> bool {
         if !self.is_current(epoch) {
             return false;
+        }
+        if let Some(last_arrival) = self.session.as_ref().map(|session| session.last_arrival) {
+            self.release_opening(last_arrival);
         }
         self.slew = self.session.take().map_or(self.slew, |session| session.clock.slew());
         self.broadcast.set_state(BroadcastState::Waiting);
@@ -502,7 +538,8 @@ impl StreamCore {
         let rate = state.rate().ok_or(PushError::NotConfigured)?;
         let (pts, dts) = (frame.pts.micros(), frame.dts.micros());
         // A PTS far from the DTS means that one of them is invalid.
-        let sane = (-1_000_000..=10_000_000).contains(&pts.saturating_sub(dts));
+        let shown_later = pts.saturating_sub(dts);
+        let sane = (-1_000_000..=SHOWN_LATER_MAX_MICROS).contains(&shown_later);
         let repeated = state.is_duplicate(&frame.payload);
         let times = (if sane { pts } else { dts }, dts);
         let offset = match session.clock.map(n, times, repeated, now, floor)? {
@@ -512,6 +549,7 @@ impl StreamCore {
                 return Ok(());
             }
         };
+        let at = dts + offset.ticks();
         let offset = offset.to_rate(rate).ticks();
         let ticks = |time: MediaTime| time.to_rate(rate).ticks().saturating_add(offset);
         let dts = ticks(frame.dts);
@@ -520,10 +558,17 @@ impl StreamCore {
             dropped("before_start");
             return Ok(());
         }
-        let pts = if sane { ticks(frame.pts) } else { dts };
-        let follows_outage =
-            session.outages.follows_outage(MediaTime::new(dts, rate).micros(), now);
-        session.after_outage |= follows_outage && session.newest.is_some();
+        // After a pause, B-frames are shown that much later. Their keeper tells them from a wrong PTS.
+        let is_kept = || {
+            matches!(state.keeper, Keeper::Video(_)) && (0..PAUSE_MAX_MICROS).contains(&shown_later)
+        };
+        let (pts, shown_later) =
+            if sane || is_kept() { (ticks(frame.pts), shown_later) } else { (dts, 0) };
+        if session.outages.follows_outage(at, now) && session.newest.is_some() {
+            session.after_outage = true;
+            session.note_outage(at);
+        }
+        let is_check_due = session.note_sent(n, (at, shown_later), now);
         let capture = frame.capture.unwrap_or(now);
         session.flow.came(size as u64);
         session.flow.took(u64::try_from(now.micros_since(capture)).unwrap_or_default());
@@ -535,35 +580,53 @@ impl StreamCore {
             now,
             payload: frame.payload,
         };
-        self.accept(n, mapped, now);
-        self.drop_abandoned_tracks(now);
+        self.keep_time(n, mapped);
+        if is_check_due {
+            self.fill_pauses(now);
+            self.drop_abandoned_tracks(now);
+        }
         Ok(())
     }
 
     /// Queues the frame until its track's cadence is known, then routes it.
-    fn accept(&mut self, n: usize, frame: MappedFrame, now: WallTime) {
+    fn accept(&mut self, n: usize, frame: MappedFrame) {
+        let Some(session) = &mut self.session else { return };
+        let Some(track) = session.tracks.get_mut(n) else { return };
+        track.observe(&frame);
+        if track.timeline.is_none() || session.opening.is_some() {
+            let now = frame.now;
+            track.enqueue(frame);
+            track.new_frames += 1;
+            return self.begin_tracks(now);
+        }
+        // B-frames that first appear in mid-stream take effect at the next keyframe.
+        if frame.keyframe && track.kind == MediaKind::Video && track.decide_codec() {
+            self.update_codec_warning(n);
+        }
+        self.route(n, frame);
+    }
+
+    /// Routes a track's first frames, if its cadence is known by now.
+    fn begin_track(&mut self, n: usize, now: WallTime) {
         let Some(session) = self.session.as_mut() else { return };
         let is_browser = session.keyframes_on_request;
         let Some(track) = session.tracks.get_mut(n) else { return };
-        track.observe(&frame);
-        if track.timeline.is_none() {
-            track.enqueue(frame);
-            if !track.find_cadence(now, CADENCE_WAIT_MICROS, is_browser) {
-                return;
-            }
-            let Some(output) = self.outputs.get_mut(track.output) else { return };
-            track.make_timeline(output, self.options.part_target);
-            track.decide_codec();
-            let queue = std::mem::take(&mut track.queue);
-            self.update_codec_warning(n);
-            for frame in queue {
-                self.route(n, frame);
-            }
-        } else {
-            // B-frames that first appear in mid-stream take effect at the next keyframe.
-            if frame.keyframe && track.decide_codec() {
-                self.update_codec_warning(n);
-            }
+        let new_frames = std::mem::take(&mut track.new_frames);
+        if track.timeline.is_some() {
+            // The older ones wait for the leader.
+            let new = track.queue.split_off(track.queue.len().saturating_sub(new_frames));
+            return new.into_iter().for_each(|frame| self.route(n, frame));
+        }
+        if !track.find_cadence(now, CADENCE_WAIT_MICROS, is_browser) {
+            return;
+        }
+        let Some(output) = self.outputs.get_mut(track.output) else { return };
+        output.hold_back = self.broadcast.hold_back();
+        track.make_timeline(output, self.options.part_target);
+        track.decide_codec();
+        let queue = std::mem::take(&mut track.queue);
+        self.update_codec_warning(n);
+        for frame in queue {
             self.route(n, frame);
         }
     }

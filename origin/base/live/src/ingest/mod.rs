@@ -4,6 +4,8 @@
 mod cadence;
 mod core;
 mod cue;
+mod drift;
+mod keeping;
 mod pause_buffer;
 mod publisher;
 mod source_clock;

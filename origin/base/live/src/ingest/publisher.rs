@@ -336,6 +336,13 @@ impl Publisher {
         requested || due
     }
 
+    /// Whether silence may be a still screen, because the publisher sends video alone.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn may_be_still(&self) -> bool {
+        self.core.lock().may_be_still()
+    }
+
     /// Records a warning for the operator, once per `key`. `text` should give cause and remedy.
     pub fn warn(&self, key: &'static str, text: impl Into<String>) {
         self.core.lock().warn(key, text.into());

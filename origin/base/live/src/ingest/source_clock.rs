@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 
 use headwater_media::{MediaKind, WallTime};
 
+use super::drift::Drift;
 use super::types::PushError;
 
 /// A timestamp that gains more than this on its arrival time is a jump. File-based publishers send
@@ -32,20 +33,6 @@ const JUMPS_WINDOW_MICROS: i64 = 60_000_000;
 const TIMESTAMP_MAX_MICROS: i64 = 4_000_000_000_000_000;
 /// Position of a broadcast's first frame, which leaves room for slightly earlier ones.
 const HEAD_ROOM_MICROS: i64 = 1_000_000;
-/// Interval at which the drift of the publisher's clock is measured.
-const DRIFT_WINDOW_MICROS: i64 = 10_000_000;
-/// Maximum correction per interval: 0.1 %, which no player notices.
-const SLEW_STEP_MAX_MICROS: i64 = 10_000;
-/// Wall-clock times follow the drift in steps of this size. Players position segments by date, and
-/// move them if a date is a millisecond off the sum of durations. Scheduling delays stay below it.
-const DATE_STEP_MICROS: i64 = 60_000;
-/// Frames cannot arrive before their capture. If they lead the clock by this much in a session's
-/// first ten seconds, the first frame was late (a burst of buffered data) and the mapping is
-/// corrected at once. Smaller errors are slewed.
-const BURST_MICROS: i64 = 1_000_000;
-/// The threshold for further corrections once a burst was detected.
-const BURST_STEP_MICROS: i64 = 100_000;
-
 /// What to do with a frame.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Verdict {
@@ -103,22 +90,6 @@ struct Timestamp {
     arrival: WallTime,
 }
 
-/// Drift of the publisher's clock against ours: the minimum delay in a window, relative to that of
-/// the first window.
-#[derive(Debug)]
-struct Drift {
-    window_start: Option<WallTime>,
-    min_delay: i64,
-    first: Option<i64>,
-    /// The slew at the session's start.
-    base: i64,
-    slew: i64,
-    /// The slew that is applied to wall-clock times.
-    wall_slew: i64,
-    /// The session began with a burst.
-    burst: bool,
-}
-
 impl SourceClock {
     /// Time zero of a broadcast whose first frame arrives at `first_arrival`.
     pub(super) fn zero_for(first_arrival: WallTime) -> WallTime {
@@ -128,15 +99,7 @@ impl SourceClock {
     /// `slew` is how far, in microseconds, earlier publishers have left the timeline behind our
     /// clock.
     pub(super) fn new(zero: WallTime, slew: i64) -> Self {
-        let drift = Drift {
-            window_start: None,
-            min_delay: i64::MAX,
-            first: None,
-            base: slew,
-            slew,
-            wall_slew: slew,
-            burst: false,
-        };
+        let drift = Drift::new(slew);
         Self { zero, tracks: Vec::new(), jumps: VecDeque::new(), jumped: 0, drift, delay: 0 }
     }
 
@@ -212,10 +175,9 @@ impl SourceClock {
             clock.offset = Some(offset);
         }
         let moved = self.drift.observe(now, now.micros_since(self.zero) - (dts + offset));
-        if (self.drift.slew - self.drift.wall_slew).abs() >= DATE_STEP_MICROS {
-            self.drift.wall_slew = self.drift.slew;
+        if moved != 0 {
+            self.tracks.iter_mut().for_each(|track| track.lead += moved);
         }
-        self.tracks.iter_mut().for_each(|track| track.lead += moved);
         Ok(Verdict::Accept(offset + tie))
     }
 
@@ -234,8 +196,7 @@ impl SourceClock {
             let arrival = timestamp.arrival.micros_since(self.zero) - self.drift.slew;
             if self.tracks.iter().all(|track| track.last.is_none()) {
                 // The previous session may have advanced the timeline beyond our clock.
-                self.drift.slew -= (floor - arrival).max(0);
-                self.drift.base = self.drift.slew;
+                self.drift.begin_ahead((floor - arrival).max(0));
             }
             arrival.max(floor) - timestamp.pts.min(timestamp.dts)
         })
@@ -301,30 +262,33 @@ impl SourceClock {
         self.drift.slew
     }
 
+    /// How much the publisher's clock has lost against ours in this session.
+    pub(super) fn drift_micros(&self) -> i64 {
+        self.drift.lost_micros()
+    }
+
+    /// Follows a step of our clock.
+    pub(super) fn step_clock(&mut self, micros: i64) {
+        let of_tracks = self.tracks.iter_mut().flat_map(|track| {
+            track.last.iter_mut().map(|last| &mut last.arrival).chain(&mut track.jumped_at)
+        });
+        for time in of_tracks.chain(&mut self.jumps).chain([&mut self.zero]) {
+            *time = time.plus_micros(micros);
+        }
+        self.drift.step_clock(micros);
+    }
+
+    /// Moves a track's later frames by `micros`.
+    pub(super) fn shift(&mut self, track: usize, micros: i64) {
+        metrics::counter!("headwater_ingest_mended_total", "reason" => "jump").increment(1);
+        if let Some(TrackClock { offset: Some(offset), .. }) = self.tracks.get_mut(track) {
+            *offset += micros;
+        }
+    }
+
     /// Wall-clock time of a position on the broadcast's timeline.
     pub(super) fn wall(&self, micros: i64) -> WallTime {
         self.zero.plus_micros(micros.saturating_add(self.drift.wall_slew - self.delay))
-    }
-}
-
-impl Drift {
-    /// Returns the change of the slew.
-    fn observe(&mut self, now: WallTime, delay: i64) -> i64 {
-        let before = self.slew;
-        let threshold = if self.burst { BURST_STEP_MICROS } else { BURST_MICROS };
-        if self.first.is_none() && delay < self.slew - threshold {
-            (self.base, self.slew, self.min_delay, self.burst) = (delay, delay, delay, true);
-        }
-        self.min_delay = self.min_delay.min(delay);
-        let start = *self.window_start.get_or_insert(now);
-        if now.micros_since(start) < DRIFT_WINDOW_MICROS {
-            return self.slew - before;
-        }
-        let first = *self.first.get_or_insert(self.min_delay.max(self.base));
-        let wanted = self.base + self.min_delay - first;
-        self.slew += (wanted - self.slew).clamp(-SLEW_STEP_MAX_MICROS, SLEW_STEP_MAX_MICROS);
-        (self.window_start, self.min_delay) = (Some(now), i64::MAX);
-        self.slew - before
     }
 }
 

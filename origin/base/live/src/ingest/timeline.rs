@@ -1,7 +1,8 @@
 //! Assigns the final DTS and duration to the frames of one track.
 //!
 //! DTS advance at the track's cadence without gaps and follow the publisher's clock in whole
-//! frames, so that parts are exactly full. Video PTS are unchanged.
+//! frames, so that parts are exactly full. Video PTS are unchanged. Audio and H.264 come here with their
+//! pauses filled (`keeping`); the rules for pauses serve the other codecs, and outages.
 
 use headwater_media::{ClockRate, MediaDuration, MediaKind, MediaTime, PartPlan};
 
@@ -16,16 +17,6 @@ const FILL_MAX_MS: i64 = 1_400;
 /// A lag of more than this many seconds justifies a jump, although browsers then wait for a
 /// keyframe.
 const LONG_PAUSE_S: i64 = 3;
-
-/// Audio timestamped by send time has uneven steps. Each adds this to the track's jitter score; an
-/// even step subtracts 1.
-const JITTER_STEP: u8 = 4;
-const JITTER_MAX: u8 = 60;
-/// From this score on, the lag is averaged over [`MEAN_FRAMES`] frames.
-const JITTER_THRESHOLD: u8 = 12;
-const MEAN_FRAMES: i64 = 16;
-/// A lag of more than this many frames is a pause, not jitter.
-const JITTER_FRAMES_MAX: i64 = 8;
 
 /// A frame's final times.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -69,11 +60,6 @@ pub(super) struct Timeline {
     reorders: bool,
     /// Accumulated rounding error of `cadence`, in `1 / den` ticks.
     remainder: u32,
-    /// The jitter score of recent audio timestamps, and their mean lag in ticks.
-    jitter: u8,
-    mean_lag: i64,
-    /// The declared durations of the last two packets, in ticks.
-    packet_ticks: (i64, i64),
 }
 
 impl Timeline {
@@ -93,9 +79,6 @@ impl Timeline {
             last_source_dts: None,
             reorders: false,
             remainder: 0,
-            jitter: 0,
-            mean_lag: 0,
-            packet_ticks: (0, 0),
         }
     }
 
@@ -153,7 +136,7 @@ impl Timeline {
         }
         let part = i64::from(self.plan.target_ticks);
         let alone = self.kind == MediaKind::Audio && part < 2 * self.frame_ticks();
-        if alone && self.part_ticks == 0 && self.jitter < JITTER_THRESHOLD && self.is_behind(lag) {
+        if alone && self.part_ticks == 0 && self.is_behind(lag) {
             // A packet that fills a whole part cannot be lengthened.
             return wanted;
         }
@@ -218,7 +201,6 @@ impl Timeline {
     /// Sets the next frame's declared duration in ticks. Until parts are replanned, a frame longer
     /// than planned is treated as a shorter one that arrives late.
     pub(super) fn set_frame_ticks(&mut self, ticks: u32) {
-        self.packet_ticks = (self.packet_ticks.1, ticks.into());
         let num = ticks.min(self.plan.frame_ticks).max(1);
         if self.cadence.num != num || self.cadence.den != 1 {
             (self.cadence, self.remainder) = (Cadence { num, den: 1, standard: true }, 0);
@@ -230,33 +212,6 @@ impl Timeline {
         lag.saturating_mul(10) >= self.frame_ticks().saturating_mul(9)
     }
 
-    /// A frame's lag, averaged for audio with jittery timestamps: otherwise the jitter would leave
-    /// gaps that are filled with silence.
-    fn smoothed_lag(&mut self, dts: i64, lag: i64) -> i64 {
-        let frame = self.frame_ticks().max(1);
-        let Some(last) = self.last_source_dts.filter(|_| self.kind == MediaKind::Audio) else {
-            return lag;
-        };
-        // A lost packet, or one longer than planned, leaves a step of whole frames.
-        let (step, quarter) = (dts.saturating_sub(last), frame / 4);
-        let is_declared = step > 0 && step == self.packet_ticks.0;
-        if !is_declared
-            && (step < frame - quarter || step.saturating_add(quarter) % frame > 2 * quarter)
-        {
-            self.jitter = (self.jitter + JITTER_STEP).min(JITTER_MAX);
-        } else {
-            self.jitter = self.jitter.saturating_sub(1);
-        }
-        if self.jitter < JITTER_THRESHOLD
-            || lag.saturating_abs() > frame.saturating_mul(JITTER_FRAMES_MAX)
-        {
-            self.mean_lag = lag;
-        } else {
-            self.mean_lag += lag.saturating_sub(self.mean_lag) / MEAN_FRAMES;
-        }
-        self.mean_lag
-    }
-
     /// Assigns a frame's final times. `pts` and `dts` are the publisher's, mapped to the
     /// broadcast's timeline, in ticks of the track's rate.
     pub(super) fn place(&mut self, pts: i64, dts: i64) -> Placed {
@@ -264,13 +219,12 @@ impl Timeline {
         let filling = self.filling(dts);
         let placed = self.place_dts(dts);
         let wanted = dts.saturating_sub(self.lead());
-        if self.next_dts.is_some_and(|next| next != placed) {
-            self.mean_lag = 0;
-        }
-        let lag = self.smoothed_lag(dts, wanted.saturating_sub(placed));
-        let duration = filling.unwrap_or_else(|| self.duration(lag));
-        // Subtract the lag that this frame makes up.
-        self.mean_lag = self.mean_lag.saturating_sub(duration.saturating_sub(self.frame_ticks()));
+        let lag = wanted.saturating_sub(placed);
+        let duration = match filling {
+            Some(filling) => filling,
+            None if lag < 0 && self.has_sped_up(dts) => (self.frame_ticks() / 8).max(1),
+            None => self.duration(lag),
+        };
         self.next_dts = Some(placed.saturating_add(duration));
         (self.last_ticks, self.independent, self.breaks) = (duration, false, false);
         (self.paused, self.group_start) = (self.pause_before(dts).is_some(), None);
@@ -288,6 +242,15 @@ impl Timeline {
             dts: MediaTime::new(placed, self.rate),
             duration: MediaDuration::new(duration, self.rate),
         }
+    }
+
+    /// Whether video has left a slow cadence, which only the next group corrects. Halved durations would
+    /// not keep up with it.
+    fn has_sped_up(&self, dts: i64) -> bool {
+        let frame = self.frame_ticks();
+        let is_slow =
+            self.kind == MediaKind::Video && 2 * frame > i64::from(self.plan.target_ticks);
+        is_slow && self.last_source_dts.is_some_and(|last| dts.saturating_sub(last) < frame / 2)
     }
 
     /// A frame's duration stretched by 8 %, if there is room. Its part then holds one frame fewer, so
@@ -314,7 +277,7 @@ impl Timeline {
             let fits = (room / frame.max(1)).max(1) - 1;
             frame * (1 + missing.min(fits))
         } else if self.kind == MediaKind::Audio && lag > frame / 2 {
-            // A slow audio clock, not a lost packet.
+            // What is left from packets that were longer than planned.
             self.stretched(frame, room).unwrap_or(frame)
         } else if lag < -2 * frame {
             (frame / 2).max(1)
@@ -442,42 +405,6 @@ mod tests {
         let plan = PartPlan::for_cadence(1_024, 1, rate, IngestOptions::default().part_target);
         let cadence = Cadence { num: 1_024, den: 1, standard: true };
         Timeline::new(MediaKind::Audio, rate, cadence, plan)
-    }
-
-    #[test]
-    fn a_slow_audio_clock_leaves_no_gaps() {
-        let mut timeline = aac_timeline();
-        let mut part = 0;
-        for n in 0..80_000i64 {
-            // 500 ppm slow.
-            let timestamp = n * 1_024 + n * 1_024 / 2_000;
-            let length = timeline.place(timestamp, timestamp).duration.ticks();
-            assert!((1_024..1_150).contains(&length), "{length} ticks at {n}");
-            part += length;
-            if timeline.part_ticks == 0 {
-                let percent = part * 100 / i64::from(timeline.plan.target_ticks);
-                assert!((85..=100).contains(&percent), "a part is {percent} % full at {n}");
-                part = 0;
-            }
-        }
-    }
-
-    #[test]
-    fn audio_timestamped_by_send_time_has_no_gaps() {
-        // Bursts of packets, a millisecond apart or with equal timestamps.
-        for (burst, apart) in [(2, 48), (4, 48), (2, 0), (4, 0), (6, 0)] {
-            let mut timeline = aac_timeline();
-            for n in 0..3_000i64 {
-                let timestamp = n / burst * burst * 1_024 + n % burst * apart;
-                let placed = timeline.place(timestamp, timestamp);
-                let off = placed.dts.ticks() - n * 1_024;
-                assert!(off.abs() < 6 * 1_024, "{off} ticks off at {n}");
-                if n > 100 {
-                    let length = placed.duration.ticks();
-                    assert!((900..1_150).contains(&length), "{length} ticks at {n}");
-                }
-            }
-        }
     }
 
     #[test]

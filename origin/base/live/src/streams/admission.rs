@@ -1,6 +1,7 @@
 //! Admits a publisher: checks the node's limits and policy, claims the stream from the cluster, and
 //! starts the session.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -275,6 +276,10 @@ impl Streams {
         // An adopted broadcast needs this too: it is empty if the pull began after the owner died.
         core.inherit(heritage);
         core.use_settings(Arc::clone(&self.shared.event_settings));
+        core.use_transcoder(Arc::clone(&self.shared.transcoder));
+        if self.shared.is_swept.load(Ordering::Relaxed) {
+            core.await_bursts();
+        }
         let clock = (self.shared.clock, Arc::clone(&self.shared.pause_detector));
         let transcoded = TranscodedTracks::new(core.broadcast().clone(), clock, transcoded);
         Published::new(core, transcoded, now)

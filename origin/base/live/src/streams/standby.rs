@@ -46,6 +46,11 @@ pub trait Redundancy: Send + Sync {
     /// Whether a backup publishes the stream now, so that a publisher without a role counts as the main one.
     fn is_on_backup(&self, stream: &StreamName) -> bool;
 
+    /// Whether a publisher is ready to take over when the one on air falls silent.
+    fn has_standby(&self, _stream: &StreamName) -> bool {
+        false
+    }
+
     /// Lets `session` stand by, and publish whenever it is needed.
     ///
     /// # Errors
@@ -119,6 +124,7 @@ impl Streams {
         let broadcast = Broadcast::new(name.clone(), BusLimits { window: WINDOW, ..options.bus });
         let mut core = StreamCore::new(broadcast, options.ingest.clone());
         core.use_limits(self.shared.event_settings.read().limits);
+        core.use_transcoder(Arc::clone(&self.shared.transcoder));
         let grant = Grant {
             epoch,
             first_group: GroupSeq(0),

@@ -31,6 +31,18 @@ impl Stream {
             Self::Pulled(stream) => &stream.broadcast,
         }
     }
+
+    /// Follows a step of the node's clock.
+    pub(super) fn step_clock(&mut self, micros: i64) {
+        let times = match self {
+            Self::Published(stream) => {
+                stream.core.lock().step_clock(micros);
+                [Some(&mut stream.since), stream.waiting_since.as_mut()]
+            }
+            Self::Pulled(stream) => [Some(&mut stream.since), Some(&mut stream.watched)],
+        };
+        times.into_iter().flatten().for_each(|time| *time = time.plus_micros(micros));
+    }
 }
 
 impl Table {

@@ -25,6 +25,8 @@ pub(super) struct Sample {
     pub(super) at_ms: i64,
     /// The timestamp of the newest frame.
     pub(super) media_ms: Option<i64>,
+    /// No frame has come for two seconds, although the node may be repeating the last.
+    pub(super) is_silent: bool,
     pub(super) bitrate: u64,
     pub(super) bits_per_pixel: Option<f64>,
     pub(super) keyframe_interval_ms: Option<i64>,
@@ -89,7 +91,8 @@ pub(super) struct PublisherHealth {
 
 impl PublisherHealth {
     pub(super) fn check(&mut self, sample: Sample, warnings: &[String]) -> Vec<Change> {
-        let is_frozen = self.samples.back().is_some_and(|last| last.media_ms == sample.media_ms);
+        let stands = self.samples.back().is_some_and(|last| last.media_ms == sample.media_ms);
+        let is_frozen = stands || sample.is_silent;
         if is_frozen {
             self.samples.clear();
         }
@@ -241,6 +244,8 @@ mod tests {
                 sample.media_ms.filter(|_| !(10..20).contains(&second)).or(Some(9_000))
         };
         assert_eq!(changes(stalled), ["12 +frozen", "22 -frozen"]);
+        let repeated = |second, sample: &mut Sample| sample.is_silent = (10..20).contains(&second);
+        assert_eq!(changes(repeated), ["12 +frozen", "22 -frozen"]);
         assert_eq!(
             changes(|_, sample| sample.media_ms = Some(sample.at_ms * 9 / 10)),
             ["26 +clock-drift"]

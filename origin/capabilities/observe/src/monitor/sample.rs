@@ -1,5 +1,7 @@
 //! Measures a publisher's stream on the bus.
 
+use std::time::Duration;
+
 use headwater_context::Context;
 use headwater_context::meeting::CurrentSfu;
 use headwater_live::layers::newest;
@@ -10,6 +12,8 @@ use headwater_context::measure::measure;
 
 /// Enough to span keyframes that are far apart.
 const GROUPS_MAX: usize = 8;
+/// After this long, the owner repeats the last frame of video that has no audio.
+const SILENCE_MIN: Duration = Duration::from_secs(2);
 
 pub(super) fn take(
     context: &Context,
@@ -36,6 +40,7 @@ pub(super) fn take(
             .flatten()
             .filter_map(|track| Some(track.newest()?.end().micros() / 1_000))
             .max(),
+        is_silent: context.streams.silence(broadcast.name()) >= Some(SILENCE_MIN),
         bitrate: [video, audio].into_iter().filter_map(rates).map(|rate| rate.bitrate).sum(),
         bits_per_pixel: rates(video)
             .zip(pixels)

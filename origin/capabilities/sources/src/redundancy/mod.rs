@@ -230,6 +230,14 @@ impl Redundancy for Hook {
         standbys(&view, stream).is_ok_and(|all| all.iter().any(is_on_air))
     }
 
+    fn has_standby(&self, stream: &StreamName) -> bool {
+        let Some(view) = self.0.upgrade().map(|redundancy| redundancy.view()) else { return false };
+        let is_ready = |standby: &Standby| {
+            !standby.is_silent && Some(standby.session) != on_air(&view, stream)
+        };
+        standbys(&view, stream).is_ok_and(|all| all.iter().any(is_ready))
+    }
+
     async fn admit(
         &self,
         stream: &StreamName,

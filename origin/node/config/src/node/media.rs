@@ -73,7 +73,8 @@ section! {
     /// How video is transcoded, for `[[renditions]]` and for WebRTC viewers.
     Transcode ["transcode"] {
         /// Whether video that a WebRTC viewer cannot play, such as H.264 with B-frames or H.265, is
-        /// transcoded for it. That takes about half a core for 720p30.
+        /// transcoded for it. That takes about half a core for 720p30. False also turns off the keyframes
+        /// that the node encodes in a long pause of video.
         repair: bool = VideoOptions::default().repair;
         /// "openh264", which is built in, or one of ffmpeg's H.264 encoders, such as "libx264",
         /// "h264_nvenc" or "h264_vaapi".

@@ -57,9 +57,15 @@ pub(super) fn needs_ffmpeg(codec: &Codec) -> bool {
 impl Decoder {
     /// The built-in decoder; see [`needs_ffmpeg`].
     pub(super) fn built_in(codec: &Codec) -> Result<Self, TranscodeError> {
+        let input = if matches!(codec, Codec::Vp8(_)) { Format::Vp8 } else { Format::H264 };
+        Ok(Self { codec: codec.clone(), engine: Engine::BuiltIn(BuiltIn::new(input)?) })
+    }
+
+    /// The built-in decoder for H.264 without B-frames. It holds no frame back, whatever the profile.
+    pub(super) fn in_order(codec: &Codec) -> Result<Self, TranscodeError> {
         Ok(Self {
             codec: codec.clone(),
-            engine: Engine::BuiltIn(BuiltIn::new(matches!(codec, Codec::Vp8(_)))?),
+            engine: Engine::BuiltIn(BuiltIn::new(Format::H264InOrder)?),
         })
     }
 
@@ -164,6 +170,13 @@ fn elementary(codec: &Codec, frame: &Frame) -> Result<Bytes, TranscodeError> {
     Ok(data.into())
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Format {
+    H264,
+    H264InOrder,
+    Vp8,
+}
+
 enum Library {
     H264(openh264::decoder::Decoder),
     Vp8(Box<Vp8DecoderState>),
@@ -184,6 +197,7 @@ impl Library {
 
 /// A library returns no timestamps, so each raw frame gets the lowest that is waiting.
 struct BuiltIn {
+    format: Format,
     decoder: Library,
     /// Highest first.
     waiting: Vec<i64>,
@@ -193,24 +207,25 @@ struct BuiltIn {
 }
 
 impl BuiltIn {
-    fn new(is_vp8: bool) -> Result<Self, TranscodeError> {
-        let decoder = if is_vp8 {
+    fn new(format: Format) -> Result<Self, TranscodeError> {
+        let decoder = if format == Format::Vp8 {
             let decoder = Vp8DecoderState::new().with_max_pixels_per_frame(BUILT_IN_PIXELS_MAX);
             Library::Vp8(Box::new(decoder))
         } else {
             // Flushing after each frame breaks B-frames.
-            let config = DecoderConfig::new().flush_after_decode(Flush::NoFlush);
+            let flush = if format == Format::H264InOrder { Flush::Flush } else { Flush::NoFlush };
+            let config = DecoderConfig::new().flush_after_decode(flush);
             let api = OpenH264API::from_source();
             Library::H264(openh264::decoder::Decoder::with_api_config(api, config)?)
         };
-        Ok(Self { decoder, waiting: Vec::new(), ready: VecDeque::new(), has_failed: false })
+        Ok(Self { format, decoder, waiting: Vec::new(), ready: VecDeque::new(), has_failed: false })
     }
 
     fn decode(&mut self, pts: i64, data: &[u8], keyframe: bool) -> Result<(), TranscodeError> {
         if self.has_failed && keyframe {
             let lost = self.waiting.drain(..).rev().map(|pts| (pts, None));
             let ready = self.ready.drain(..).chain(lost).collect();
-            *self = Self { ready, ..Self::new(matches!(self.decoder, Library::Vp8(_)))? };
+            *self = Self { ready, ..Self::new(self.format)? };
         }
         self.waiting.insert(self.waiting.partition_point(|known| *known > pts), pts);
         let decoded = if self.has_failed { None } else { self.decoder.decode(data) };

@@ -85,18 +85,7 @@ impl Encoder {
     }
 
     fn built_in(config: EncoderConfig, colors: Colors) -> Result<Self, TranscodeError> {
-        let config = config
-            .rate_control_mode(RateControlMode::Bitrate)
-            .profile(Profile::Baseline)
-            .vui(colors.vui())
-            // A sixth less CPU than `Medium`, for 0.01 dB.
-            .complexity(Complexity::Low)
-            .skip_frames(false)
-            .scene_change_detect(false)
-            .num_threads(1);
-        let mut encoder =
-            openh264::encoder::Encoder::with_api_config(OpenH264API::from_source(), config)?;
-        silence(&mut encoder);
+        let encoder = openh264_encoder(config.profile(Profile::Baseline), colors)?;
         Ok(Self::BuiltIn(Box::new(encoder), VecDeque::new()))
     }
 
@@ -148,6 +137,25 @@ impl Encoder {
             Self::Ffmpeg(child, _) => Ok(child.receive().await?.data),
         }
     }
+}
+
+/// The library's encoder, which makes one frame for each, and keyframes only on request.
+pub(super) fn openh264_encoder(
+    config: EncoderConfig,
+    colors: Colors,
+) -> Result<openh264::encoder::Encoder, TranscodeError> {
+    let config = config
+        .rate_control_mode(RateControlMode::Bitrate)
+        .vui(colors.vui())
+        // A sixth less CPU than `Medium`, for 0.01 dB.
+        .complexity(Complexity::Low)
+        .skip_frames(false)
+        .scene_change_detect(false)
+        .num_threads(1);
+    let mut encoder =
+        openh264::encoder::Encoder::with_api_config(OpenH264API::from_source(), config)?;
+    silence(&mut encoder);
+    Ok(encoder)
 }
 
 /// Keeps openh264 from writing a warning about `skip_frames` into the node's log. The crate turns its

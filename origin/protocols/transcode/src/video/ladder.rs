@@ -79,6 +79,11 @@ impl Rung {
         self.lines
     }
 
+    /// Whether HLS and DASH list its rendition.
+    pub(super) fn is_listed(self) -> bool {
+        !self.is_repair
+    }
+
     /// Its rendition of `source`, which keeps its name but is never larger than the source. No init
     /// section is numbered below `first_version`. `None` for a frame size that cannot be encoded.
     pub(super) fn plan(
@@ -96,7 +101,7 @@ impl Rung {
             resolution,
             bitrate: self.bitrate.unwrap_or(default.max(*BITRATES.start()) as u32),
             version: source.version.max(first_version),
-            is_listed: !self.is_repair,
+            is_listed: self.is_listed(),
             problem: None,
         })
     }

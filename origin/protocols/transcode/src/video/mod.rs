@@ -17,6 +17,7 @@ mod nut;
 mod overload;
 mod raw_frame;
 mod scaler;
+mod still;
 mod supervisor;
 #[cfg(test)]
 mod tests;
@@ -28,8 +29,10 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use headwater_live::still::NewStillEncoder;
 use headwater_live::streams::{Streams, TranscodedTracks};
-use headwater_media::{Broadcast, StreamName};
+use headwater_live::video_transcoder::VideoTranscoder;
+use headwater_media::{Broadcast, Codec, StreamName};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 use tokio_util::task::AbortOnDropHandle;
@@ -102,6 +105,23 @@ impl Transcoder {
         let permits = Arc::new(Semaphore::new(options.renditions_max));
         Arc::new(Self { options, permits, overload: Mutex::default() })
     }
+}
+
+/// What ingest needs of this transcoder: see [`Streams::use_video_transcoder`].
+#[doc(hidden)]
+pub fn for_ingest(
+    options: &VideoOptions,
+    ladder_of: impl Fn(&StreamName) -> Ladder + Send + Sync + 'static,
+) -> VideoTranscoder {
+    let repair = options.repair;
+    let has_ladder = move |broadcast: &Broadcast, codec: &Codec| {
+        let rungs = ladder_of(broadcast.name()).rungs_for(codec, repair);
+        rungs.iter().any(|rung| rung.is_listed()) && !supervisor::has_simulcast(broadcast)
+    };
+    let permits = Arc::new(Semaphore::new(options.renditions_max));
+    let stills: Box<NewStillEncoder> =
+        Box::new(move |codec, frames| still::start(&permits, codec, frames));
+    VideoTranscoder { has_ladder: Box::new(has_ladder), stills: repair.then_some(stills) }
 }
 
 /// Plans and transcodes the renditions of every stream that this node owns, until it is dropped.

@@ -316,7 +316,7 @@ async fn changed(pace: &mut Option<watch::Receiver<u64>>) -> Option<()> {
 }
 
 /// Whether the publisher sends several sizes itself.
-fn has_simulcast(broadcast: &Broadcast) -> bool {
+pub(super) fn has_simulcast(broadcast: &Broadcast) -> bool {
     broadcast.tracks().iter().any(|track| {
         let name = track.name();
         let is_layer = name.source_name() == "video" && name.as_str() != "video";

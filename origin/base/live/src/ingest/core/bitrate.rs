@@ -17,6 +17,11 @@ pub(super) struct BitrateMeter {
 }
 
 impl BitrateMeter {
+    /// Follows a step of our clock. A frame may have come just after it, so this only forgets the time.
+    pub(super) fn step_clock(&mut self) {
+        self.at = None;
+    }
+
     pub(super) fn take(
         &mut self,
         bytes: usize,

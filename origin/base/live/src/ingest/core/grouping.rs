@@ -6,11 +6,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use headwater_media::codec::h264;
 use headwater_media::{Epoch, Frame, GroupHeader, GroupSeq, MediaKind, MediaTime, WallTime};
 
 use super::boundary::{Boundary, FrameKind, SAME_BOUNDARY_MICROS};
 use super::outage::OUTAGE_MIN_MICROS;
-use super::track::{HEADERS_MIN_MICROS, MappedFrame, OutputTrack, SessionTrack};
+use super::track::{HEADERS_MIN_MICROS, Keeper, MappedFrame, OutputTrack, SessionTrack};
 use super::{CADENCE_WAIT_MICROS, NO_PARAMETER_SETS, Numbering, Session, StreamCore, dropped};
 use crate::ingest::types::TrackId;
 
@@ -111,7 +112,7 @@ impl Session {
     }
 
     /// Whether a track is another encoding of the leader's video.
-    fn is_layer(&self, n: usize, outputs: &[OutputTrack]) -> bool {
+    pub(super) fn is_layer(&self, n: usize, outputs: &[OutputTrack]) -> bool {
         let source = |n: usize| {
             let track = self.tracks.get(n).filter(|track| track.kind == MediaKind::Video)?;
             Some(outputs.get(track.output)?.name.source_name())
@@ -343,7 +344,7 @@ impl StreamCore {
         // The publisher's DTS also include pauses within the group.
         let passed = MediaTime::new(frame.dts.saturating_sub(track.group_dts), rate).micros();
         // A group that started well before its keyframe is long because frames were lost.
-        let rare = || is_video && passed + EARLY_MICROS > end;
+        let rare = || is_video && passed + EARLY_MICROS > end && !track.has_repeated();
         // Close keyframes share a group, unless that group does not start with one.
         let old = passed >= GROUP_MIN_MICROS || !group.header().independent;
         let interval = micros(self.options.keyframe_interval);
@@ -356,6 +357,13 @@ impl StreamCore {
         }
         if regular {
             return Some(Ending::Regular);
+        }
+        // Players have been told that the next part begins a segment.
+        if track.has_repeated()
+            && group.header().expected_frames == Some(group.len())
+            && h264::is_repeat(&frame.payload)
+        {
+            return Some(Ending::Forced);
         }
         let longest = self.target.longest_allowed(micros(self.options.max_group));
         let frames_max = self.broadcast.limits().group_frames;
@@ -451,6 +459,7 @@ impl StreamCore {
             self.warnings.remove("no_keyframe");
             self.warnings.remove(NO_PARAMETER_SETS);
         }
+        self.fix_hold_back();
         self.begin_leader_group(n, &frame);
         self.append(n, frame);
         self.release_followers();
@@ -768,6 +777,10 @@ impl StreamCore {
         };
         leading.or_else(first).filter(continues).is_some_and(|track| {
             let Some(last) = track.last_keyframe else { return true };
+            let is_sending = track.sent_at.is_some_and(|at| now.micros_since(at) < SILENT_MICROS);
+            if is_sending && matches!(&track.keeper, Keeper::Video(it) if it.needs_keyframe()) {
+                return true;
+            }
             let open = self.outputs.get(track.output).and_then(|output| output.writer.current());
             // After a pause, a segment starts where the last one ended and is that much longer.
             let earlier = open.and_then(|open| {

@@ -49,6 +49,12 @@ impl OutageDetector {
         }
         is_outage
     }
+
+    /// Follows a step of our clock.
+    pub(super) fn step_clock(&mut self, micros: i64) {
+        self.last_arrival = self.last_arrival.map(|at| at.plus_micros(micros));
+        self.back = None;
+    }
 }
 
 #[cfg(test)]

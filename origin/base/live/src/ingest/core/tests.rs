@@ -14,7 +14,11 @@ mod boundaries;
 mod handover;
 mod irregular;
 mod outages;
+mod pauses;
 mod reconnect;
+mod sender;
+mod stills;
+mod unsteady;
 
 const FRAME: i64 = 3_000;
 
@@ -305,6 +309,7 @@ fn video_that_does_not_start_is_blamed_on_what_it_lacks() {
         for n in frames {
             rig.now = rig.now.plus_micros(33_333);
             rig.video(n * FRAME, false).unwrap();
+            (n * 5 / 3..(n + 1) * 5 / 3).for_each(|packet| rig.audio(packet * 960).unwrap());
         }
     };
     without_keyframes(&mut rig, 180..360);

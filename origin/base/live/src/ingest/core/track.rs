@@ -9,14 +9,15 @@ use bytes::Bytes;
 use headwater_media::Group;
 use headwater_media::codec::{Resolution, opus};
 use headwater_media::{
-    ClockRate, Codec, ConfigVersion, Frame, GroupSeq, MediaDuration, MediaKind, MediaTime,
-    PartPlan, TrackConfig, TrackName, TrackWriter, WallTime,
+    ClockRate, Codec, ConfigVersion, Frame, GroupSeq, HoldBack, MediaDuration, MediaKind,
+    MediaTime, PartPlan, TrackConfig, TrackName, TrackWriter, WallTime,
 };
 
 use super::boundary::BoundaryQueue;
 use super::reorder::Reorder;
 use crate::events::Lane;
 use crate::ingest::cadence::Cadence;
+use crate::ingest::keeping::{AudioKeeper, Lateness, VideoKeeper};
 use crate::ingest::timeline::{Placed, Timeline};
 use crate::ownership::PartTarget;
 
@@ -43,13 +44,13 @@ pub(super) fn base_name(kind: MediaKind, layer: Option<(&TrackName, Resolution)>
 
 /// A frame on the broadcast's timeline, in ticks of its track.
 #[derive(Clone, Debug)]
-pub(super) struct MappedFrame {
-    pub(super) pts: i64,
-    pub(super) dts: i64,
-    pub(super) keyframe: bool,
-    pub(super) capture: WallTime,
-    pub(super) now: WallTime,
-    pub(super) payload: Bytes,
+pub(in crate::ingest) struct MappedFrame {
+    pub(in crate::ingest) pts: i64,
+    pub(in crate::ingest) dts: i64,
+    pub(in crate::ingest) keyframe: bool,
+    pub(in crate::ingest) capture: WallTime,
+    pub(in crate::ingest) now: WallTime,
+    pub(in crate::ingest) payload: Bytes,
 }
 
 impl MappedFrame {
@@ -68,6 +69,8 @@ pub(super) struct OutputTrack {
     pub(super) config: Option<Arc<TrackConfig>>,
     /// `PART-TARGET` in ticks, and their rate. Fixed for the life of the broadcast.
     part_target: Option<(u32, ClockRate)>,
+    /// What the broadcast had fixed when this track began, which limits its part target.
+    pub(super) hold_back: Option<HoldBack>,
     pub(super) lane: Lane,
 }
 
@@ -75,7 +78,7 @@ impl OutputTrack {
     /// `parts` is the previous owner's target, which playlists on other nodes may still use.
     pub(super) fn new(name: TrackName, writer: TrackWriter, parts: Option<&PartTarget>) -> Self {
         let part_target = parts.map(|parts| (parts.ticks, parts.rate));
-        Self { name, writer, config: None, part_target, lane: Lane::default() }
+        Self { name, writer, config: None, part_target, hold_back: None, lane: Lane::default() }
     }
 
     /// For a track that another node has published so far; `newest` is its newest group.
@@ -83,7 +86,7 @@ impl OutputTrack {
         let name = writer.track().name().clone();
         let config = newest.map(|group| Arc::clone(&group.header().config));
         let part_target = config.as_ref().map(|config| (config.parts.target_ticks, config.rate));
-        Self { name, writer, config, part_target, lane: Lane::default() }
+        Self { name, writer, config, part_target, hold_back: None, lane: Lane::default() }
     }
 
     /// The end of the track's media, in microseconds.
@@ -93,12 +96,16 @@ impl OutputTrack {
 
     /// The part plan for `cadence`. The first call fixes the part target.
     fn plan(&mut self, cadence: Cadence, rate: ClockRate, configured: Duration) -> PartPlan {
+        let allowed =
+            self.hold_back.map(|it| Duration::from_micros(it.part_micros().unsigned_abs()));
+        let configured = allowed.map_or(configured, |allowed| allowed.min(configured));
         let fresh = PartPlan::for_cadence(cadence.num, cadence.den, rate, configured);
         let Some((ticks, of)) = self.part_target else {
             // A non-standard cadence may be corrected later; the configured target fits most rates.
-            let whole = MediaDuration::from_std(configured, rate).ticks();
-            let whole = u32::try_from(whole).unwrap_or(u32::MAX).max(fresh.frame_ticks);
+            let ticks = |length| u32::try_from(MediaDuration::from_std(length, rate).ticks()).ok();
+            let whole = ticks(configured).unwrap_or(u32::MAX).max(fresh.frame_ticks);
             let target_ticks = if cadence.standard { fresh.target_ticks } else { whole };
+            let target_ticks = target_ticks.min(allowed.and_then(ticks).unwrap_or(u32::MAX));
             self.part_target = Some((target_ticks, rate));
             return PartPlan { target_ticks, ..fresh };
         };
@@ -129,6 +136,14 @@ impl OutputTrack {
     }
 }
 
+/// What keeps a track's time.
+pub(super) enum Keeper {
+    /// For video other than H.264.
+    None,
+    Audio(AudioKeeper),
+    Video(Box<VideoKeeper>),
+}
+
 /// The state of a track within one publisher's session.
 pub(super) struct SessionTrack {
     pub(super) output: usize,
@@ -157,6 +172,8 @@ pub(super) struct SessionTrack {
     packets: Option<(u32, u32)>,
     /// Frames that wait for the cadence or for the leader.
     pub(super) queue: VecDeque<MappedFrame>,
+    /// How many of the last of them have not been looked at.
+    pub(super) new_frames: usize,
     /// Boundaries that the leader has set and this track has yet to reach.
     pub(super) boundaries: BoundaryQueue,
     /// Whether this session has begun a group.
@@ -170,6 +187,18 @@ pub(super) struct SessionTrack {
     pub(super) last_arrival: Option<WallTime>,
     /// For detecting duplicates.
     last_payload: Bytes,
+    pub(super) keeper: Keeper,
+    pub(super) lateness: Lateness,
+    /// Arrival of the publisher's own last frame.
+    pub(super) sent_at: Option<WallTime>,
+    /// The time that has been filled.
+    pub(super) filled_micros: i64,
+    /// Where the stream was when this track last paused, if that was lately.
+    pub(super) paused_at: Option<i64>,
+    /// Where an outage has ended, until this track goes on.
+    pub(super) outage_end: Option<i64>,
+    /// Where the stream was when audio came after its time had been filled, and how late that was.
+    pub(super) late_since: Option<(i64, i64)>,
 }
 
 impl SessionTrack {
@@ -191,6 +220,7 @@ impl SessionTrack {
             slow_groups: (0, 1),
             packets: None,
             queue: VecDeque::new(),
+            new_frames: 0,
             boundaries: BoundaryQueue::default(),
             begun: false,
             group_dts: 0,
@@ -198,6 +228,13 @@ impl SessionTrack {
             last_keyframe: None,
             last_arrival: None,
             last_payload: Bytes::new(),
+            keeper: Keeper::None,
+            lateness: Lateness::default(),
+            sent_at: None,
+            filled_micros: 0,
+            paused_at: None,
+            outage_end: None,
+            late_since: None,
         }
     }
 
@@ -213,10 +250,17 @@ impl SessionTrack {
         // A new clock rate needs a new timeline.
         let rate = rate_of(&codec);
         if self.rate() != Some(rate) {
+            self.keeper = Keeper::None;
             self.timeline = None;
             self.cadence = None;
             self.queue.clear();
         }
+        self.keeper = match (&codec, std::mem::replace(&mut self.keeper, Keeper::None)) {
+            (Codec::H264(_), keeper @ Keeper::Video(_)) | (_, keeper @ Keeper::Audio(_)) => keeper,
+            (Codec::H264(_), _) => Keeper::Video(Box::default()),
+            (Codec::Aac(_) | Codec::Opus(_), _) => Keeper::Audio(AudioKeeper::new(rate)),
+            _ => Keeper::None,
+        };
         self.codec_changed = true;
         // Before the first frames, only the headers are known.
         let decided = self.timeline.is_some().then(|| self.reorder.decide(&codec));
@@ -242,6 +286,32 @@ impl SessionTrack {
         }
         self.headers_dts = Some(dts);
         true
+    }
+
+    /// Makes a still's headers the track's, up to the publisher's next keyframe.
+    pub(super) fn use_headers_of_still(&mut self, codec: Codec) {
+        if self.codec.as_ref() != Some(&codec) {
+            self.codec = Some(codec);
+            self.codec_changed = true;
+            self.accept_any_headers();
+        }
+    }
+
+    /// Only the publisher's own changes of headers are limited.
+    pub(super) fn accept_any_headers(&mut self) {
+        self.headers_dts = None;
+    }
+
+    /// The longest step between two frames that is no pause, in ticks. The timeline makes up for it.
+    pub(super) fn pause_ticks(&self) -> i64 {
+        let Some(plan) = self.plan else { return 0 };
+        let (part, frame) = (i64::from(plan.target_ticks), i64::from(plan.frame_ticks));
+        (part + frame / 2).max(2 * frame)
+    }
+
+    /// Whether the newest group may have become long because the publisher paused.
+    pub(super) fn has_repeated(&self) -> bool {
+        matches!(&self.keeper, Keeper::Video(keeper) if keeper.has_repeated())
     }
 
     /// Records the start of a group at `dts`.
@@ -299,7 +369,7 @@ impl SessionTrack {
     }
 
     /// Whether the queue is full.
-    fn is_full(&self) -> bool {
+    pub(super) fn is_full(&self) -> bool {
         let bytes: usize = self.queue.iter().map(|frame| frame.payload.len()).sum();
         self.queue.len() >= QUEUE_FRAMES_MAX || bytes >= QUEUE_BYTES_MAX
     }
@@ -390,6 +460,9 @@ impl SessionTrack {
     ) {
         let Some(rate) = self.rate() else { return };
         self.cadence = Some(cadence);
+        if let Keeper::Video(keeper) = &mut self.keeper {
+            keeper.forget_cadence();
+        }
         let (placed, plan) = placing(self.kind, output, cadence, rate, part_target);
         self.plan = Some(plan);
         if let Some(timeline) = &mut self.timeline {

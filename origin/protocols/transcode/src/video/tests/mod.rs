@@ -4,6 +4,7 @@
 mod child;
 mod nut;
 mod pipeline;
+mod stills;
 mod thumbnails;
 
 use std::sync::Arc;

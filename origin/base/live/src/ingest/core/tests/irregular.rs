@@ -1,4 +1,5 @@
-//! Sources that pause, change their frame rate, or send frames that must be queued.
+//! Sources that change their frame rate, send frames that must be queued, or pause with video that
+//! cannot be repeated.
 
 use super::*;
 
@@ -111,7 +112,8 @@ fn frames_skipped_before_each_keyframe_leave_no_gap() {
         );
         let cut = groups.iter().filter(|group| !group.header().independent).count();
         assert!(cut <= 1, "{cut} were cut without a keyframe");
-        assert!(rig.core.warnings().is_empty(), "{:?}", rig.core.warnings());
+        let warnings = rig.core.warnings();
+        assert!(warnings.iter().all(|text| text.contains("video pauses")), "{warnings:?}");
     }
 }
 
@@ -211,14 +213,13 @@ fn durations_stay_positive_when_the_timeline_runs_ahead() {
 
 #[test]
 fn audio_waiting_for_video_is_released_on_timeout_or_a_full_queue() {
-    let celt = [0xe0, 0, 0];
     // Timestamps that barely advance; 2.5 ms packets; large packets within half a second.
-    for (count, ticks, micros, size) in
-        [(60, 48, 100_000, 3), (1_100, 120, 2_500, 3), (17, 960, 20_000, 1 << 20)]
+    for (count, ticks, micros, size, header) in
+        [(60, 48, 100_000, 3, 0xe0), (1_100, 120, 2_500, 3, 0xe0), (17, 960, 20_000, 1 << 20, 0xf8)]
     {
         let mut rig = Rig::new(true, true);
         let mut data = vec![0; size];
-        data[..3].copy_from_slice(&celt);
+        data[0] = header;
         for n in 0..count {
             rig.now = rig.now.plus_micros(micros);
             let time = MediaTime::new(n * ticks, ClockRate::OPUS);
