@@ -2,6 +2,7 @@
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 pub(crate) mod backlog;
+mod burst;
 pub(crate) mod stand_in;
 
 use std::collections::BTreeMap;
@@ -11,6 +12,7 @@ use std::time::Duration;
 use futures_util::future::select_all;
 use headwater_hls::packager::snapshot::{Segment as Packaged, SegmentState};
 use headwater_hls::packager::{Rendition, Rope, StreamRenditions, Version};
+use headwater_live::clock::Clock;
 use headwater_media::captions::CaptionTracks;
 use headwater_media::fmp4::Samples;
 use headwater_media::{BroadcastState, GroupSeq, MediaTime, WallTime};
@@ -18,6 +20,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use self::backlog::{Backlog, Pending};
+use self::burst::Burst;
 use self::stand_in::StandIn;
 use crate::index::{Format, Segment, Track};
 use crate::spool::SpoolWriter;
@@ -40,16 +43,19 @@ struct Selector {
     span: Span,
     /// The numbers selected so far.
     selected: Vec<GroupSeq>,
+    /// The span's first number, if that is known. Later segments count even if the clock is set back.
+    first: Option<GroupSeq>,
 }
 
 impl Selector {
     fn new(span: Span) -> Self {
-        Self { span, selected: Vec::new() }
+        Self { span, selected: Vec::new(), first: None }
     }
 
     fn select<'a>(&mut self, segments: &'a [Arc<Packaged>]) -> Vec<&'a Packaged> {
         let is_wanted = |it: &&Packaged| {
-            let has_begun = it.wall.plus_micros(it.micros()) > self.span.from;
+            let has_begun = it.wall.plus_micros(it.micros()) > self.span.from
+                || self.first.is_some_and(|first| it.seq > first);
             self.selected.contains(&it.seq) || has_begun && !self.is_past(it)
         };
         let wanted: Vec<_> = segments.iter().map(Arc::as_ref).filter(is_wanted).collect();
@@ -74,15 +80,34 @@ pub async fn record(stream: &StreamRenditions, writer: &SpoolWriter, span: watch
 pub(crate) async fn record_through(
     stream: &StreamRenditions,
     writer: &SpoolWriter,
-    mut span: watch::Receiver<Span>,
+    span: watch::Receiver<Span>,
     backlog: &mut Backlog,
 ) {
+    let mut bursts = Bursts::new();
+    follow(stream, writer, span, (backlog, &mut bursts)).await;
+    for burst in bursts.values_mut() {
+        queue(burst.take(), backlog, writer);
+    }
+    backlog.flush(writer).await;
+}
+
+type Bursts = BTreeMap<Track, Burst>;
+
+async fn follow(
+    stream: &StreamRenditions,
+    writer: &SpoolWriter,
+    mut span: watch::Receiver<Span>,
+    (backlog, bursts): (&mut Backlog, &mut Bursts),
+) {
+    let (clock, mut first) = (Clock::start(), None::<(WallTime, GroupSeq)>);
     let (mut stand_in, mut spooled) =
         (StandIn::default(), BTreeMap::<Track, (GroupSeq, Instant)>::new());
     // Where the tracks that are waited for have got to, and when that last changed.
     let (mut progress, mut progressed) = (Vec::new(), Instant::now());
     loop {
         let mut selector = Selector::new(*span.borrow_and_update());
+        first.take_if(|(from, _)| *from != selector.span.from);
+        selector.first = first.map(|(_, seq)| seq);
         let (mut changes, mut awaited) = (vec![stream.changes()], Vec::new());
         let has_ended = stream.broadcast().state() == BroadcastState::Ended;
         stream.broadcast().note_use();
@@ -109,8 +134,11 @@ pub(crate) async fn record_through(
                 let is_new = spooled.get(&track).is_none_or(|(last, _)| *last < seq);
                 if is_new && matches!(found.segment.state, SegmentState::Complete(_)) {
                     spooled.insert(track, (seq, Instant::now()));
-                    if pending(stream, track, found).is_some_and(|it| !backlog.push(it)) {
-                        writer.lose(backlog::NO_ROOM);
+                    first.get_or_insert((selector.span.from, seq));
+                    let latest_end = found.next_date().unwrap_or_else(|| clock.now());
+                    if let Some(pending) = pending(stream, track, found) {
+                        let burst = bursts.entry(track).or_default();
+                        queue(burst.push(pending, latest_end), backlog, writer);
                     }
                 }
             }
@@ -161,6 +189,22 @@ struct Found<'a> {
     rendition: &'a Rendition,
     version: &'a Version,
     segment: &'a Packaged,
+}
+
+impl Found<'_> {
+    /// When the segment after it begins, if that has begun.
+    fn next_date(&self) -> Option<WallTime> {
+        let segments = &self.version.snapshot().segments;
+        segments.iter().find(|next| next.seq > self.segment.seq).map(|next| next.wall)
+    }
+}
+
+fn queue(segments: Vec<Pending>, backlog: &mut Backlog, writer: &SpoolWriter) {
+    for pending in segments {
+        if !backlog.push(pending) {
+            writer.lose(backlog::NO_ROOM);
+        }
+    }
 }
 
 fn pending(stream: &StreamRenditions, track: Track, found: Found<'_>) -> Option<Pending> {
@@ -254,6 +298,13 @@ mod tests {
                 assert!(video.iter().all(|seq| audio.contains(seq)), "{offset} {shift}: {audio:?}");
             }
         }
+    }
+
+    #[test]
+    fn a_recording_goes_on_when_the_clock_is_set_back() {
+        let span = Span { from: WallTime(3_600 * SECOND), until: None };
+        let mut selector = Selector { first: Some(GroupSeq(2)), ..Selector::new(span) };
+        assert_eq!(numbers(selector.select(&track(0))), [3, 4, 5]);
     }
 
     #[test]
