@@ -26,6 +26,8 @@ use super::session::{Event, PublishRequest, Refusal, Session};
 
 /// Buffer space per read.
 const READ_BYTES: usize = 64 * 1024;
+/// How long a publisher of video alone may send nothing.
+const STILL_MAX: Duration = Duration::from_secs(30 * 60);
 /// Limits of the lingering close: input is discarded after the final status, so that a client that
 /// is still sending can read it before the connection is reset.
 const LINGER: Duration = Duration::from_secs(1);
@@ -140,6 +142,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let mut timer = pin!(sleep_until(deadline));
         let mut shutdown = pin!(self.shutdown.clone().cancelled_owned());
         let mut ended = pin!(cancelled(None));
+        let mut silence = Duration::ZERO;
         loop {
             input.reserve(READ_BYTES);
             if self.live.is_some() {
@@ -151,12 +154,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 () = &mut shutdown => return Err(shutting_down()),
                 () = &mut ended => return Err(self.ended_by_server()),
                 read = self.stream.read_buf(&mut input) => read?,
-                () = &mut timer => return Err(End::Timeout(if self.live.is_some() {
-                    "The publisher sent nothing for too long."
-                } else {
-                    "No stream was published in time."
-                })),
+                () = &mut timer => {
+                    silence += self.options.idle_timeout;
+                    self.check_silence(silence)?;
+                    continue;
+                }
             };
+            silence = Duration::ZERO;
             if count == 0 {
                 return Err(End::Closed);
             }
@@ -177,6 +181,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 // A client that does not read must not delay shutdown.
                 () = &mut shutdown => return Err(shutting_down()),
             }
+        }
+    }
+
+    /// A still screen without audio sends nothing. The system's probes then notice a peer that has gone.
+    fn check_silence(&self, silence: Duration) -> Result<(), End> {
+        match &self.live {
+            Some(live) if silence < STILL_MAX && live.ingest.publisher().may_be_still() => Ok(()),
+            Some(_) => Err(End::Timeout("The publisher sent nothing for too long.")),
+            None => Err(End::Timeout("No stream was published in time.")),
         }
     }
 

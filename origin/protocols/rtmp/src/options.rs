@@ -33,7 +33,7 @@ pub struct RtmpOptions {
     /// connections sooner; longer suits slow links. Default 10 s.
     pub handshake_timeout: Duration,
     /// Read and write timeout of a publisher. Shorter frees a dead publisher's stream name sooner.
-    /// Default 10 s.
+    /// One that sends only video may be silent for longer, while its machine answers. Default 10 s.
     pub idle_timeout: Duration,
     /// Maximum connections; further ones are closed immediately and counted. Default 1,000.
     pub connections: usize,

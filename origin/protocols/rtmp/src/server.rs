@@ -118,6 +118,11 @@ impl RtmpServer {
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%peer, %error, "TCP_NODELAY could not be set");
         }
+        if let Err(error) =
+            headwater_live::listen::probe_when_idle(&stream, self.options.idle_timeout)
+        {
+            tracing::debug!(%peer, %error, "TCP keep-alive could not be set");
+        }
         metrics::counter!("headwater_rtmp_connections_total").increment(1);
         let idle = Idle::new();
         let (options, deps, tls) = (Arc::clone(&self.options), self.deps.clone(), self.tls.clone());

@@ -306,3 +306,28 @@ async fn frames_before_their_header_are_dropped_and_the_session_continues() {
     let track = broadcast.track(&TrackName::audio()).unwrap();
     assert!(track.window().iter().map(|group| group.len()).sum::<u32>() > 50);
 }
+
+#[tokio::test]
+async fn a_still_screen_without_audio_outlasts_the_idle_timeout() {
+    let options =
+        RtmpOptions { idle_timeout: Duration::from_millis(300), ..RtmpOptions::default() };
+    let rig = rig(options, Policy::Reject).await;
+    let (mut screen, mut bytes) = (rig.publish("screen").await, ClientBytes::default());
+    let sps =
+        b"\x67\x42\xc0\x1e\xda\x02\x80\xbf\xe5\xc0\x44\0\0\x03\0\x04\0\0\x03\0\xf0\x3c\x58\xba\x80";
+    let header =
+        [&b"\x17\0\0\0\0\x01\x42\xc0\x1e\xff\xe1\0\x19"[..], sps, b"\x01\0\x04\x68\xce\x0f\xc8"];
+    bytes.message(kind::VIDEO, 1, 0, &header.concat());
+    bytes.message(kind::VIDEO, 1, 0, b"\x17\x01\0\0\0\0\0\0\x04\x65\x88\x84\x3a");
+    for n in 1..10 {
+        bytes.message(kind::VIDEO, 1, n * 33, b"\x27\x01\0\0\0\0\0\0\x04\x41\x9a\x20\x26");
+    }
+    screen.stream.write_all(&bytes.take()).await.unwrap();
+    // Each of these is silent for the timeout, and begins after the screen's last frame.
+    for name in ["idle", "idle-too"] {
+        assert_eq!(rig.publish(name).await.final_code().await, "NetStream.Publish.Failed");
+    }
+    bytes.command(1, "closeStream", &[]);
+    screen.stream.write_all(&bytes.take()).await.unwrap();
+    screen.until("NetStream.Unpublish.Success").await;
+}
