@@ -22,7 +22,7 @@ export const CONCERNS = {
   'origin/protocols/hls/': 'behind latency matrix protect starts cluster::cache:: low_latency:: protocols::parts::',
   'origin/node/http/': 'firewall https-load tokens access::flood:: access::tls::',
   'origin/base/live/':
-    'backup data fallback matrix slow-publisher static-screen cluster::failover:: low_latency:: soak::',
+    'irregular backup data fallback matrix slow-publisher static-screen cluster::failover:: low_latency:: soak::',
   'origin/capabilities/mesh/': 'drain fallback hops publisher cluster::',
   'origin/capabilities/observe/': 'fallback operations pages settings-outages',
   'origin/capabilities/record/':
@@ -35,7 +35,8 @@ export const CONCERNS = {
   'origin/protocols/srt/': 'access backup badlink data matrix remotes protocols::srt::',
   'origin/base/sale/': 'match rooms cluster::rooms::',
   'origin/base/tls/': 'https-load tokens access::changes:: access::cluster:: access::tls::',
-  'origin/protocols/transcode/': 'fallback library recorded renditions cluster::renditions:: protocols::renditions::',
+  'origin/protocols/transcode/':
+    'irregular fallback library recorded renditions cluster::renditions:: protocols::renditions::',
   'origin/capabilities/webrtc/': 'drain events firewall layers publisher renditions',
   'origin/protocols/whip/': 'layers loss matrix publisher static-screen',
   'origin/src/': 'access drain pages screens tutorial access:: cluster::guards::',

@@ -149,6 +149,7 @@ setup_specs() {
   for name in "$@"; do
     case $name in
       deploy) need_chart_renderer ;;
+      irregular) need_apt faketime=faketime ;;
       manual) need_npm docs/site ;;
       matrix) need_players ;;
       monetize) need_python_peers && need_gstreamer ;;

@@ -12,6 +12,7 @@ import { assertTone } from '../lib/frames.mjs';
 import { openSite } from '../lib/library.mjs';
 import { BINARY, ports, startCluster, startNode } from '../lib/node.mjs';
 import { openPlayer, servePlayers } from '../lib/players.mjs';
+import { watchPlaylists } from '../lib/playlist-watch.mjs';
 import { Program } from '../lib/processes.mjs';
 import { download, downloadText, ffmpeg, scratchFolder, send, serve } from '../lib/services.mjs';
 import { report, until } from '../lib/wait.mjs';
@@ -198,6 +199,8 @@ test('through a minute without a publisher and a failover, players and a restrea
   let encoder = publishRtmp('fallback-encoder', first, stream, SMALL);
   t.after(() => encoder.kill());
   await first.live(stream);
+  const playlistFaults = watchPlaylists(others, stream);
+  t.after(playlistFaults);
   const hls = await openHlsJs(t, others[0], stream);
   const webrtc = await openLibrary(t, others[1], stream, 'webrtc');
   const http = await openLibrary(t, others[1], stream, 'http');
@@ -241,6 +244,7 @@ test('through a minute without a publisher and a failover, players and a restrea
     assert.ok(switches[at] < SWITCH_MAX_MS + latencies[at], `${name} took ${switches[at]} ms`);
   }
   await assertPlayedOn(hls, webrtc, http);
+  assert.deepEqual(await playlistFaults(), []);
   assert.equal(target.connections, 2, 'the restream has reconnected only from the new owner');
   assert.equal((await owner.api(`/api/v1/streams/${stream}`)).fallback, false);
   assert.deepEqual(eventsOf(stream), ['stream.started', 'stream.ended', 'stream.started']);
@@ -269,6 +273,8 @@ test('a movie plays before the show, moves at a drain and outlives its origin; o
   assert.equal((await send(nodes[1], 'PUT', '/api/v1/settings/fallback/hall', entry)).status, 201);
   const first = await ownerAmong(nodes, stream, true);
   const [second, viewed] = nodes.filter((node) => node !== first);
+  const playlistFaults = watchPlaylists([second, viewed], stream);
+  t.after(playlistFaults);
   const hls = await openHlsJs(t, viewed, stream);
   const webrtc = await openLibrary(t, viewed, stream, 'webrtc');
   const screens = [hls, webrtc];
@@ -301,6 +307,7 @@ test('a movie plays before the show, moves at a drain and outlives its origin; o
   await encoder.kill();
   await allShow(screens, 'fallback', Date.now() + 3000);
   await assertPlayedOn(hls, webrtc);
+  assert.deepEqual(await playlistFaults(), []);
   assert.equal((await send(second, 'PATCH', '/api/v1/settings/fallback/hall', { duration: '1h' })).status, 200);
   await until(
     'the fallback is ended',

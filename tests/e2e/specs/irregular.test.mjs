@@ -1,0 +1,219 @@
+// Publishers that pause, drift or change, as real players and ffmpeg get them.
+import assert from 'node:assert/strict';
+import fs from 'node:fs';
+import os from 'node:os';
+import { after, afterEach, before, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { launch } from '../lib/browser.mjs';
+import { openSite } from '../lib/library.mjs';
+import { FRAME_RATE, flashingClip, framesOf, lipSyncOfFile, psnr, watchLipSync } from '../lib/lip-sync.mjs';
+import { startNode } from '../lib/node.mjs';
+import { openPlayer, servePlayers } from '../lib/players.mjs';
+import { watchPlaylists } from '../lib/playlist-watch.mjs';
+import { Program } from '../lib/processes.mjs';
+import { download, scratchFolder, send } from '../lib/services.mjs';
+import { STATIC_FFMPEG } from '../lib/tools.mjs';
+import { report, until } from '../lib/wait.mjs';
+
+const LIP_SYNC_MAX_MS = 80;
+const HTTP_PLAYERS = ['hls.js', 'shaka', 'library'];
+const folder = scratchFolder();
+const fixture = {};
+const figures = {};
+const publishers = [];
+
+const setClock = (seconds) => fs.writeFileSync(`${folder}/clock`, `${seconds < 0 ? '' : '+'}${seconds}\n`);
+
+before(async () => {
+  setClock(-3600);
+  const env = {
+    HEADWATER_RECORD: `[{streams="live/*",to="${folder}/recordings"}]`,
+    HEADWATER_INGEST__RECONNECT_WINDOW: '2s',
+  };
+  const wrongClock = {
+    LD_PRELOAD: `/usr/lib/${os.machine()}-linux-gnu/faketime/libfaketimeMT.so.1`,
+    FAKETIME_TIMESTAMP_FILE: `${folder}/clock`,
+    FAKETIME_CACHE_DURATION: '1',
+    FAKETIME_DONT_FAKE_MONOTONIC: '1',
+  };
+  [fixture.browser, fixture.players] = await Promise.all([launch(), servePlayers()]);
+  fixture.node = await startNode('irregular', { env });
+  fixture.unsetNode = await startNode('irregular-clock', { env: { ...env, ...wrongClock } });
+});
+afterEach(async () => {
+  await Promise.all(fixture.browser.contexts().map((context) => context.close()));
+  await Promise.all(publishers.splice(0).map((program) => program.kill()));
+});
+after(async () => {
+  report('irregular', figures);
+  await fixture.browser?.close();
+  fixture.players?.stop();
+  for (const node of [fixture.node, fixture.unsetNode]) await node?.kill();
+});
+
+/** Opens a player, and waits for its first frame. */
+async function play(node, stream, player) {
+  let page;
+  if (player === 'library' || player === 'webrtc') {
+    const attributes = { src: `${node.url}/${stream}`, protocol: player === 'library' ? 'http' : 'webrtc' };
+    page = await openSite({ ...fixture, node }, `irregular-${player}`, attributes);
+  } else {
+    page = await openPlayer(fixture.browser, fixture.players, player);
+    await page.evaluate(([name, url]) => window.play(name, url), [player, `${node.url}/hls/${stream}/index.m3u8`]);
+  }
+  const state = () =>
+    page.evaluate(() => {
+      const { video = document.querySelector('video'), player: library } = window.playerOf?.() ?? {};
+      // Players also report what they recover from: a stall, a hinted part that a keyframe has replaced, a wrong clock.
+      const errors = library
+        ? window.seen.events.filter(({ type, code }) => type === 'error' && code !== 'wrong-clock')
+        : window.seen.errors.filter((error) => /fatal|error (?!1001)|media element/.test(error));
+      return {
+        time: video.currentTime,
+        frames: video.getVideoPlaybackQuality().totalVideoFrames,
+        reconnects: library?.stats.reconnects ?? 0,
+        errors,
+      };
+    });
+  await until(`${player} shows ${stream}`, async () => (await state()).frames > 0);
+  const lipSync = player === 'webrtc' ? null : await watchLipSync(page);
+  return { name: `${stream} in ${player}`, state, lipSync, close: () => page.context().close() };
+}
+
+const playAll = ({ node, stream }, players) => Promise.all(players.map((player) => play(node, stream, player)));
+
+/** Publishes a clip at its own pace, or as `pace` says, and watches its playlists. */
+async function publish(node, stream, clip, { pace = '-re', ffmpeg = 'ffmpeg' } = {}) {
+  const url = `rtmp://127.0.0.1:${node.ports.rtmp}/${stream}`;
+  const args = `-nostdin -v warning ${pace} -i ${clip} -c copy -max_interleave_delta 1 -f flv ${url}`;
+  const program = new Program(`irregular-${stream.split('/')[1]}`, ffmpeg, args.split(' '));
+  publishers.push(program);
+  await node.live(stream);
+  const began = Date.now();
+  const playlistFaults = watchPlaylists([node], stream);
+  return { node, stream, clip, program, playlistFaults, at: (seconds) => sleep(began + seconds * 1000 - Date.now()) };
+}
+
+async function assertPlaying(players) {
+  const earlier = await Promise.all(players.map(({ state }) => state()));
+  for (const [at, { name, state }] of players.entries()) {
+    const hasGoneOn = ({ time, frames }) => time > earlier[at].time + 1 && frames > earlier[at].frames;
+    await until(`${name} plays on`, async () => hasGoneOn(await state()), 5000);
+    const { errors, reconnects } = await state();
+    assert.deepEqual({ errors, reconnects }, { errors: [], reconnects: 0 }, name);
+  }
+}
+
+function assertInSync(name, pairs, least) {
+  const lates = pairs.map(({ lateMs }) => lateMs);
+  figures[name] = { flashes: lates.length, fromMs: Math.min(...lates), toMs: Math.max(...lates) };
+  assert.ok(lates.length >= least && lates.every((ms) => Math.abs(ms) <= LIP_SYNC_MAX_MS), `${name}: ${lates}`);
+}
+
+async function close(players, least) {
+  for (const { name, lipSync } of players.filter((player) => player.lipSync))
+    assertInSync(name, await lipSync(), least);
+  await Promise.all(players.map((player) => player.close()));
+}
+
+/** Waits for the end of a broadcast. Returns its recording, after checking that and the playlists. */
+async function finish({ node, stream, program, playlistFaults }, flashes) {
+  assert.equal(await program.exited, '0', program.log());
+  assert.deepEqual(await playlistFaults(), []);
+  const recording = await until(`${stream} is recorded`, async () => {
+    const { recordings } = await node.api(`/api/v1/recordings?stream=${stream}`);
+    return recordings.find(({ state }) => state === 'finished');
+  });
+  const file = `${folder}/${stream.split('/')[1]}.mp4`;
+  fs.writeFileSync(file, await download(node.url + recording.download));
+  assertInSync(`${stream} in its MP4`, await lipSyncOfFile(file), flashes);
+  return { ...recording, file };
+}
+
+const warningsOf = async ({ node, stream }) => (await node.api(`/api/v1/streams/${stream}`)).warnings.join('\n');
+
+// A low frame rate, and then a still of a minute that begins and ends between two keyframes.
+const [STILL_S, MOVES_S, KEYFRAME_S, LECTURE_S] = [19.5, 80.5, 82, 92];
+const LECTURE = `if(between(t,8,16),not(mod(n,${FRAME_RATE})),lt(t,${STILL_S})+gt(t,${MOVES_S}))`;
+
+async function assertFramesAsSent(show, file) {
+  const [sent, recorded] = await Promise.all([framesOf(show.clip), framesOf(file)]);
+  const shownAt = (frames, seconds) => frames.findLast(({ time }) => time - frames[0].time <= seconds + 0.01);
+  const likeness = (seconds) => psnr(shownAt(sent, seconds), shownAt(recorded, seconds));
+  const times = sent.map(({ time }) => time - sent[0].time);
+  // The encoder takes a moment, so the first frames may come late and the last may be overtaken.
+  const reencoded = times.filter((time) => time > MOVES_S + 0.3 && time < KEYFRAME_S - 0.3).map(likeness);
+  figures[`${show.stream}, dB`] = { still: likeness(60), reencoded: Math.min(...reencoded) };
+  assert.ok(reencoded.length > 10 && reencoded.every((decibels) => decibels > 35), `${show.stream}: ${reencoded}`);
+  assert.ok(likeness(60) > 35, `the still of ${show.stream}: ${likeness(60)} dB`);
+  const changed = times.filter((time) => (time < STILL_S || time > KEYFRAME_S - 0.01) && likeness(time) < Infinity);
+  assert.deepEqual(changed, [], `${show.stream} has its other frames as they were sent`);
+}
+
+// Two cores carry the players of one stream, so the second of each pair is only recorded.
+for (const encoders of [{ cabac: '-bf 0', 'b-frames': '-bf 3' }, { cavlc: '-profile:v baseline' }]) {
+  test(`a low frame rate and a still of a minute: ${Object.keys(encoders).join(', ')}`, async () => {
+    const clipOf = ([name, x264]) => flashingClip(`${folder}/${name}.flv`, LECTURE_S, { video: LECTURE, x264 });
+    const clips = await Promise.all(Object.entries(encoders).map(clipOf));
+    const shows = await Promise.all(
+      Object.keys(encoders).map((name, at) => publish(fixture.node, `live/${name}`, clips[at])),
+    );
+    const [show] = shows;
+    const players = await playAll(show, [...HTTP_PLAYERS, 'webrtc']);
+
+    await show.at(30);
+    await assertPlaying(players);
+    assert.match(await warningsOf(show), /^[^\n]*its last frame is repeated[^\n]*$/);
+    for (const player of [...HTTP_PLAYERS, 'webrtc']) {
+      const newcomer = await play(show.node, show.stream, player);
+      await assertPlaying([newcomer]);
+      await newcomer.close();
+    }
+    await show.at(MOVES_S + 3);
+    await assertPlaying(players);
+    await show.at(LECTURE_S - 1);
+    await close(players, 4);
+    for (const each of shows) await assertFramesAsSent(each, (await finish(each, 9)).file);
+  });
+}
+
+test('audio that drifts, loses frames and pauses, from a slow clock that sends its buffer first', async () => {
+  const END_S = 48;
+  // Frames are lost between the beeps.
+  const audio = 'not(between(mod(t,3),1,1.1))*not(between(t,19,29))';
+  const clip = await flashingClip(`${folder}/audio.flv`, END_S, { audio, audioSlow: 0.005 });
+  const pace = '-readrate 0.98 -readrate_initial_burst 6';
+  const sentAt = Date.now();
+  const show = await publish(fixture.node, 'live/audio', clip, { pace, ffmpeg: STATIC_FFMPEG });
+  const players = await playAll(show, HTTP_PLAYERS);
+  await show.at(18);
+  await assertPlaying(players);
+  assert.match(await warningsOf(show), /viewers get silence/);
+  await show.at(END_S - 7);
+  await close(players, 5);
+  const { file } = await finish(show, 11);
+  assert.ok((await framesOf(file)).length >= END_S * FRAME_RATE - 1);
+
+  const [from, to] = [-2000, 2000].map((ms) => new Date(sentAt + ms).toISOString());
+  fs.writeFileSync(file, await download(`${show.node.url}/vod/${show.stream}/clip.mp4?from=${from}&to=${to}`));
+  const seconds = (await framesOf(file)).length / FRAME_RATE;
+  assert.ok(Math.abs(seconds - 4) < 0.5, `a clip of 4 s lasts ${seconds}`);
+});
+
+test('a node whose clock is set, and a stream that is given a ladder', async () => {
+  const END_S = 30;
+  const show = await publish(fixture.unsetNode, 'live/clock', await flashingClip(`${folder}/clock.flv`, END_S));
+  const players = await playAll(show, [...HTTP_PLAYERS, 'webrtc']);
+  await show.at(9);
+  setClock(0);
+  await show.at(15);
+  await assertPlaying(players);
+  await send(show.node, 'PUT', '/api/v1/settings/renditions/all', { streams: '**', ladder: ['96p'] });
+  const multivariant = `${show.node.url}/hls/${show.stream}/index.m3u8`;
+  await until('the ladder is listed', async () => (await (await fetch(multivariant)).text()).includes('video-96p'));
+  await show.at(END_S - 6);
+  await assertPlaying(players);
+  await close(players, 4);
+  const { end } = await finish(show, 9);
+  assert.ok(Math.abs(Date.parse(end) - Date.now()) < 10_000, `the recording ends at ${end}`);
+});
