@@ -307,7 +307,7 @@ pub(crate) fn encode_with_trailer(message: &Message, trailer: &Trailer) -> Bytes
             put_labels(&mut body, trailer.labels.get(index).unwrap_or(&Labels::default()));
         }
         put_planned(&mut body, &trailer.renditions);
-        trailer.hold_back.inspect(|hold_back| put_hold_back(&mut body, *hold_back));
+        put_hold_back(&mut body, trailer.hold_back);
     }
     framed(kind, &body)
 }
@@ -505,7 +505,7 @@ fn read_received(kind: u64, input: &mut Input<'_>) -> Result<Option<Received>, W
             trailer.renditions = read_planned(input)?;
         }
         if !input.is_empty() {
-            trailer.hold_back = Some(read_hold_back(input)?);
+            trailer.hold_back = read_hold_back(input)?;
         }
     }
     Ok(Some(Received::Message(message, trailer)))

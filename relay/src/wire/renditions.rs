@@ -56,14 +56,20 @@ pub(super) fn read_planned(input: &mut Input<'_>) -> Result<Vec<PlannedRendition
     })
 }
 
-pub(super) fn put_hold_back(out: &mut BytesMut, hold_back: HoldBack) {
-    put_uint(out, hold_back.part_micros().unsigned_abs());
-    out.put_u8(hold_back.has_ladder().into());
+pub(super) fn put_hold_back(out: &mut BytesMut, hold_back: Option<HoldBack>) {
+    out.put_u8(hold_back.is_some().into());
+    if let Some(hold_back) = hold_back {
+        put_uint(out, hold_back.part_micros().unsigned_abs());
+        out.put_u8(hold_back.has_ladder().into());
+    }
 }
 
-pub(super) fn read_hold_back(input: &mut Input<'_>) -> Result<HoldBack, WireError> {
+pub(super) fn read_hold_back(input: &mut Input<'_>) -> Result<Option<HoldBack>, WireError> {
+    if !input.flag("hold-back")? {
+        return Ok(None);
+    }
     let part_micros: u32 = input.small("part target")?;
-    Ok(HoldBack::new(part_micros.into(), input.flag("ladder")?))
+    Ok(Some(HoldBack::new(part_micros.into(), input.flag("ladder")?)))
 }
 
 pub(super) fn put_wanted(out: &mut BytesMut, wanted: &[WantedRendition]) {

@@ -351,12 +351,12 @@ fn labels_are_a_trailer_of_the_track_list() {
     ];
     let labeled = Trailer { labels, ..Trailer::default() };
     let bytes = encode_with_trailer(&message, &labeled);
-    let trailer = b"\x00\x02\x01\x02de\x00\x00";
+    let trailer = b"\x00\x02\x01\x02de\x00\x00\x00";
     let body = bytes[2..].strip_suffix(trailer).unwrap();
     let with = |trailer| Some(Received::Message(message.clone(), trailer));
     assert_eq!(decode_received(&bytes), Ok((with(labeled.clone()), bytes.len())));
     assert_eq!(decode_message(&bytes), Ok((Some(message.clone()), bytes.len())));
-    assert_eq!(encode_message(&message)[2..], [body, &[0; 5]].concat(), "default labels");
+    assert_eq!(encode_message(&message)[2..], [body, &[0; 6]].concat(), "default labels");
 
     let mut from_older_node = BytesMut::from(&bytes[..1]);
     super::input::put_bytes(&mut from_older_node, body);
@@ -377,16 +377,19 @@ fn labels_are_a_trailer_of_the_track_list() {
     let longer = encode_with_trailer(&message, &planned);
     assert_eq!(
         longer[2..],
-        [&bytes[2..bytes.len() - 1], &[1, 1, b'r', 64, 36, 100, 7, 1, 2]].concat()
+        [&bytes[2..bytes.len() - 2], &[1, 1, b'r', 64, 36, 100, 7, 1, 2, 0]].concat()
     );
     assert_eq!(decode_received(&longer), Ok((with(planned.clone()), longer.len())));
 
     let hold_back = Some(headwater_media::HoldBack::new(135_000, true));
-    let fixed = Trailer { hold_back, ..planned };
+    let fixed = Trailer { hold_back, ..planned.clone() };
     let longest = encode_with_trailer(&message, &fixed);
-    assert_eq!(longest[2..], [&longer[2..], &[0x80, 0x02, 0x0f, 0x58, 1]].concat());
+    assert_eq!(longest[2..], [&longer[2..longer.len() - 1], &[1, 216, 158, 8, 1]].concat());
     assert_eq!(decode_received(&longest), Ok((with(fixed), longest.len())));
-    assert_eq!(decode_message(&longest), Ok((Some(message), longest.len())), "for older nodes");
+
+    let mut without_hold_back = BytesMut::from(&bytes[..1]);
+    super::input::put_bytes(&mut without_hold_back, &longer[2..longer.len() - 1]);
+    assert_eq!(decode_received(&without_hold_back).unwrap().0, with(planned));
 }
 
 #[test]
