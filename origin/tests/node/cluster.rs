@@ -463,8 +463,10 @@ async fn take_over(node: &Running, stream: &StreamName) -> Publisher {
     }
 }
 
-fn target_duration(node: &Running, stream: &StreamName) -> Option<u32> {
+/// Frames that are pushed all at once reach the bus when that burst is over.
+async fn first_target_duration(node: &Running, stream: &StreamName) -> Option<u32> {
     let track = node.app.streams.get(stream)?.track(&TrackName::audio())?;
+    assert!(tokio::time::timeout(TIMEOUT, track.ready()).await.unwrap());
     track.newest()?.header().target_duration_s
 }
 
@@ -485,12 +487,12 @@ async fn a_new_owner_inherits_the_target_duration_without_having_pulled_the_stre
         let handle = publishing(&first, &stream);
         let mut publisher = first.app.streams.publish(&stream, &handle).await.unwrap();
         push_audio(&first, &mut publisher);
-        assert_eq!(target_duration(&first, &stream), Some(2));
+        assert_eq!(first_target_duration(&first, &stream).await, Some(2));
         drop(publisher);
 
         let mut publisher = take_over(&second, &stream).await;
         push_audio(&second, &mut publisher);
-        taken.push(target_duration(&second, &stream));
+        taken.push(first_target_duration(&second, &stream).await);
     }
     second.stop().await.unwrap();
     first.stop().await.unwrap();

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use headwater_context::testing::TestNode;
+use headwater_media::codec::h264::is_repeat;
 use headwater_media::{Broadcast, Frame, Item, Start, TrackName};
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
@@ -68,6 +69,8 @@ impl Puller {
             let mut frames = Vec::new();
             while frames.len() < count {
                 match cursor.try_next() {
+                    // A jump of the camera's clock may leave a pause, which the node fills.
+                    Some(Item::Frame(frame)) if is_repeat(&frame.frame().unwrap().payload) => {}
                     Some(Item::Frame(frame)) => frames.push(frame.frame().unwrap().clone()),
                     Some(Item::End) => panic!("{track} has ended"),
                     Some(_) => {}

@@ -55,6 +55,9 @@ impl StreamCore {
     /// Begins the tracks whose first frames are queued, unless a burst goes on.
     pub(super) fn begin_tracks(&mut self, now: WallTime) {
         let Some(session) = &mut self.session else { return };
+        if session.tracks.iter().all(|track| track.new_frames == 0) {
+            return;
+        }
         let has_room = !session.tracks.iter().any(|track| track.is_full());
         let opening = session.opening.as_mut().filter(|_| has_room);
         if !opening.is_some_and(|opening| opening.is_in_burst(session.reached, now)) {
