@@ -3,7 +3,8 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 
 export const FRAME_RATE = 15;
-const [WIDTH, HEIGHT] = [256, 144];
+const WIDTH = 256;
+const HEIGHT = 144;
 const PERIOD_S = 3;
 const LISTEN_RATE = 8000;
 const isOn = (time) => `lt(mod(${time},${PERIOD_S}),0.39)`;

@@ -133,7 +133,10 @@ async function finish({ node, stream, program, playlistFaults }, flashes) {
 const warningsOf = async ({ node, stream }) => (await node.api(`/api/v1/streams/${stream}`)).warnings.join('\n');
 
 // A low frame rate, and then a still of a minute that begins and ends between two keyframes.
-const [STILL_S, MOVES_S, KEYFRAME_S, LECTURE_S] = [19.5, 80.5, 82, 92];
+const STILL_S = 19.5;
+const MOVES_S = 80.5;
+const KEYFRAME_S = 82;
+const LECTURE_S = 92;
 const LECTURE = `if(between(t,8,16),not(mod(n,${FRAME_RATE})),lt(t,${STILL_S})+gt(t,${MOVES_S}))`;
 
 async function assertFramesAsSent(show, file) {
