@@ -11,6 +11,7 @@ mod codec_warning;
 mod events;
 mod grouping;
 mod hold_back;
+mod muted;
 mod numbering;
 mod opening;
 mod outage;
@@ -109,6 +110,8 @@ struct Session {
     leader: Option<usize>,
     /// Where the previous publisher stopped; cleared by the first group.
     resume_point: Option<ResumePoint>,
+    /// It takes over from a fallback or as a backup, so players are expected to go on.
+    was_standby: bool,
     /// The newest boundary, set by the leader or by a track that continued without it.
     newest: Option<Boundary>,
     /// Distance between the leader's last two boundaries, in microseconds; initially
@@ -293,6 +296,7 @@ impl StreamCore {
             video_since: None,
             leader: None,
             resume_point,
+            was_standby,
             newest: None,
             boundary_interval: i64::try_from(self.options.keyframe_interval.as_micros())
                 .unwrap_or(i64::MAX),
@@ -401,6 +405,12 @@ impl StreamCore {
         kind: MediaKind,
         layer: Option<(TrackId, Resolution)>,
     ) -> Result<TrackId, PushError> {
+        if kind == MediaKind::Audio
+            && epoch == self.epoch
+            && let Some(track) = self.unmute()
+        {
+            return Ok(track);
+        }
         let Some(session) = self.session.as_ref().filter(|_| epoch == self.epoch) else {
             return Err(PushError::NoTrack);
         };

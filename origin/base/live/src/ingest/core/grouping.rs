@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use headwater_media::codec::h264;
-use headwater_media::{Epoch, Frame, GroupHeader, GroupSeq, MediaKind, MediaTime, WallTime};
+use headwater_media::{
+    ClockRate, Epoch, Frame, GroupHeader, GroupSeq, MediaKind, MediaTime, WallTime,
+};
 
 use super::boundary::{Boundary, FrameKind, SAME_BOUNDARY_MICROS};
 use super::outage::OUTAGE_MIN_MICROS;
@@ -108,7 +110,7 @@ impl Session {
     }
 
     fn has_audio(&self) -> bool {
-        self.tracks.iter().any(|track| track.kind == MediaKind::Audio && track.begun)
+        self.tracks.iter().any(SessionTrack::is_sent_audio)
     }
 
     /// Whether a track is another encoding of the leader's video.
@@ -458,6 +460,7 @@ impl StreamCore {
         if !audio {
             self.warnings.remove("no_keyframe");
             self.warnings.remove(NO_PARAMETER_SETS);
+            self.mute_missing_audio(MediaTime::new(frame.pts, ClockRate::VIDEO).micros());
         }
         self.fix_hold_back();
         self.begin_leader_group(n, &frame);

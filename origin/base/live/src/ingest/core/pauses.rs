@@ -34,7 +34,7 @@ const STUCK_JITTER_MICROS: u64 = 150_000;
 /// The longest time between two looks for pauses.
 const CHECK_INTERVAL_MICROS: i64 = 1_000_000;
 
-fn ticks(micros: i64, rate: ClockRate) -> i64 {
+pub(super) fn ticks(micros: i64, rate: ClockRate) -> i64 {
     MediaTime::new(micros, ClockRate::MICROS).to_rate(rate).ticks()
 }
 
@@ -73,8 +73,7 @@ impl Session {
     fn has_flowing_audio(&self) -> bool {
         let is_flowing =
             |track: &SessionTrack| self.reached - track.lateness.sent < LONG_PAUSE_MICROS;
-        let audio = self.tracks.iter().filter(|track| track.kind == MediaKind::Audio);
-        audio.filter(|track| track.begun).any(is_flowing)
+        self.tracks.iter().filter(|track| track.is_sent_audio()).any(is_flowing)
     }
 
     /// Leaves the outage before `at` unfilled, since players cross it at a discontinuity. Without audio
@@ -327,6 +326,9 @@ impl StreamCore {
     fn fill_pause(&mut self, n: usize, now: WallTime) -> Option<i64> {
         let session = self.session.as_mut()?;
         let reached = session.reached;
+        if session.tracks.get(n)?.is_muted {
+            return self.fill_muted_track(n, now);
+        }
         let track = session.tracks.get_mut(n)?;
         let (sent, sent_at) = (track.lateness.sent, track.sent_at?);
         let usual = track.lateness.usual(reached);
@@ -357,6 +359,17 @@ impl StreamCore {
             return Some(reached);
         }
         Some(sent + usual + margin)
+    }
+
+    /// Like [`Self::fill_pause`]. Silence keeps up with each frame, since there is none to wait for.
+    fn fill_muted_track(&mut self, n: usize, now: WallTime) -> Option<i64> {
+        let session = self.session.as_ref()?;
+        let (track, reached) = (session.tracks.get(n)?, session.reached);
+        let allowed = session.credit(track, now);
+        let Keeper::Audio(keeper) = &track.keeper else { return None };
+        let rate = track.rate()?;
+        let end = ticks(reached, rate).min(keeper.next()? + ticks(allowed, rate));
+        self.write_silence(n, end, now, true).then_some(reached)
     }
 
     /// Fills a track up to `end`, in microseconds. False if it is not to be filled.

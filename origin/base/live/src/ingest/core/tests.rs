@@ -13,6 +13,7 @@ use super::*;
 mod boundaries;
 mod handover;
 mod irregular;
+mod muted;
 mod outages;
 mod pauses;
 mod reconnect;
@@ -60,6 +61,10 @@ impl Rig {
     }
 
     fn begin(&mut self, video: bool, audio: bool) {
+        self.begin_as(video, audio, false);
+    }
+
+    fn begin_as(&mut self, video: bool, audio: bool, was_standby: bool) {
         let id = SessionId::from_random([self.epoch.0 as u8; 16]);
         let numbers = self.core.numbers();
         self.epoch = numbers.epoch.next();
@@ -69,7 +74,7 @@ impl Rig {
             discontinuity: DiscontinuitySeq(self.epoch.0 - 1),
             reserved_to: GroupSeq(numbers.next_group.0 + 16),
         };
-        self.core.begin(id, self.now, grant);
+        self.core.begin_as(id, self.now, grant, was_standby);
         let mut add = |kind, codec| {
             let track = self.core.add_track(self.epoch, kind, None).unwrap();
             self.core.configure(self.epoch, track, codec).unwrap();

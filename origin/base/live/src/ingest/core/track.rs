@@ -199,6 +199,8 @@ pub(super) struct SessionTrack {
     pub(super) outage_end: Option<i64>,
     /// Where the stream was when audio came after its time had been filled, and how late that was.
     pub(super) late_since: Option<(i64, i64)>,
+    /// The publisher does not have this track, which is all silence.
+    pub(super) is_muted: bool,
 }
 
 impl SessionTrack {
@@ -235,6 +237,7 @@ impl SessionTrack {
             paused_at: None,
             outage_end: None,
             late_since: None,
+            is_muted: false,
         }
     }
 
@@ -372,6 +375,11 @@ impl SessionTrack {
     pub(super) fn is_full(&self) -> bool {
         let bytes: usize = self.queue.iter().map(|frame| frame.payload.len()).sum();
         self.queue.len() >= QUEUE_FRAMES_MAX || bytes >= QUEUE_BYTES_MAX
+    }
+
+    /// Whether this is audio of the publisher that has begun.
+    pub(super) fn is_sent_audio(&self) -> bool {
+        self.kind == MediaKind::Audio && self.begun && !self.is_muted
     }
 
     /// Whether this is a video track with frames waiting for a leader.

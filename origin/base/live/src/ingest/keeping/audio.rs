@@ -111,6 +111,12 @@ impl AudioKeeper {
         self.samples
     }
 
+    /// Begins without a frame of the publisher.
+    pub(in crate::ingest) fn begin_at(&mut self, dts: i64, samples: i64) {
+        self.set_length(samples);
+        self.next = Some(dts);
+    }
+
     /// Judges a frame of `samples`, which is above 0. Call [`Self::advance`] for each frame that results.
     pub(in crate::ingest) fn judge(&mut self, dts: i64, samples: i64) -> Correction {
         let skipped = dts - self.last_dts - self.samples;

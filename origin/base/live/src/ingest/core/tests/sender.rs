@@ -62,6 +62,11 @@ pub(super) struct Player {
 }
 
 impl Player {
+    pub(super) fn join_at_newest(&mut self, track: &Track) {
+        let cursor = Some(track.read(Start::At(track.newest().unwrap().seq(), 0)));
+        *self = Self { cursor, ..Self::default() };
+    }
+
     fn read(&mut self, track: &Track) {
         let cursor = self.cursor.get_or_insert_with(|| track.read(Start::Oldest));
         while let Some(item) = cursor.try_next() {
