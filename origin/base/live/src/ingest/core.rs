@@ -22,7 +22,7 @@ mod target_duration;
 mod timing_faults;
 mod track;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use headwater_media::broadcast::AddTrackError;
@@ -618,27 +618,31 @@ impl StreamCore {
 
     /// Routes a track's first frames, if its cadence is known by now.
     fn begin_track(&mut self, n: usize, now: WallTime) {
-        let Some(session) = self.session.as_mut() else { return };
+        for frame in self.take_first_frames(n, now) {
+            self.route(n, frame);
+        }
+    }
+
+    /// The frames of a track that have not been routed; none until its cadence is known.
+    fn take_first_frames(&mut self, n: usize, now: WallTime) -> VecDeque<MappedFrame> {
+        let Some(session) = self.session.as_mut() else { return VecDeque::new() };
         let is_browser = session.keyframes_on_request;
-        let Some(track) = session.tracks.get_mut(n) else { return };
+        let Some(track) = session.tracks.get_mut(n) else { return VecDeque::new() };
         let new_frames = std::mem::take(&mut track.new_frames);
         if track.timeline.is_some() {
             // The older ones wait for the leader.
-            let new = track.queue.split_off(track.queue.len().saturating_sub(new_frames));
-            return new.into_iter().for_each(|frame| self.route(n, frame));
+            return track.queue.split_off(track.queue.len().saturating_sub(new_frames));
         }
         if !track.find_cadence(now, CADENCE_WAIT_MICROS, is_browser) {
-            return;
+            return VecDeque::new();
         }
-        let Some(output) = self.outputs.get_mut(track.output) else { return };
+        let Some(output) = self.outputs.get_mut(track.output) else { return VecDeque::new() };
         output.hold_back = self.broadcast.hold_back();
         track.make_timeline(output, self.options.part_target);
         track.decide_codec();
         let queue = std::mem::take(&mut track.queue);
         self.update_codec_warning(n);
-        for frame in queue {
-            self.route(n, frame);
-        }
+        queue
     }
 
     /// Ends the tracks of an earlier publisher that this one has not announced.

@@ -3,7 +3,7 @@
 //! Only the end of that burst tells when they were captured. Dates that went back later would make
 //! players that place segments by them stand still.
 
-use headwater_media::{MediaKind, WallTime};
+use headwater_media::{MediaKind, MediaTime, WallTime};
 
 use super::StreamCore;
 
@@ -15,6 +15,8 @@ const LARGE_QUIET_MICROS: i64 = 400_000;
 const LARGE_MICROS: i64 = 1_000_000;
 /// A publisher that is faster than real time for longer has no buffer but no pace.
 const HOLD_MAX_MICROS: i64 = 3_000_000;
+/// Audio is released this far behind the video, whose keyframes it must know.
+const AUDIO_LAG_MICROS: i64 = 100_000;
 
 /// How far the timestamps were ahead of the clock at some time.
 #[derive(Clone, Copy)]
@@ -65,16 +67,25 @@ impl StreamCore {
         }
     }
 
-    /// Video goes first, so that audio need not wait for it.
+    /// Routes the frames in the order of their times, so that all tracks get the same boundaries.
     pub(super) fn release_opening(&mut self, now: WallTime) {
         let Some(session) = &self.session else { return };
         let tracks = session.tracks.iter().enumerate();
         let waiting = tracks.filter(|(_, track)| track.new_frames > 0);
-        let mut waiting: Vec<_> =
-            waiting.map(|(n, track)| (track.kind == MediaKind::Audio, n)).collect();
-        waiting.sort_unstable();
-        for (_, n) in waiting {
-            self.begin_track(n, now);
+        let waiting: Vec<_> =
+            waiting.filter_map(|(n, track)| Some((n, track.kind, track.rate()?))).collect();
+        let mut frames = Vec::new();
+        for (n, kind, rate) in waiting {
+            let lag = if kind == MediaKind::Audio { AUDIO_LAG_MICROS } else { 0 };
+            let mut turn = i64::MIN;
+            for frame in self.take_first_frames(n, now) {
+                turn = turn.max(MediaTime::new(frame.dts, rate).micros() + lag);
+                frames.push((turn, n, frame));
+            }
+        }
+        frames.sort_by_key(|(turn, ..)| *turn);
+        for (_, n, frame) in frames {
+            self.route(n, frame);
         }
         if let Some(session) = self.session.as_mut().filter(|session| session.leader.is_some()) {
             session.opening = None;

@@ -286,6 +286,19 @@ fn a_buffer_that_is_sent_first_is_dated_by_its_end_and_loses_nothing() {
 }
 
 #[test]
+fn the_tracks_of_a_buffer_are_cut_alike_also_if_audio_began_before_it() {
+    for before in [0, 10_000, 30_000] {
+        let mut sender = Sender::new(true);
+        sender.run(before);
+        sender.run_with(7 * SECOND, |conduct| conduct.is_stalled = true);
+        sender.run(2 * SECOND);
+        let numbers = |name| sender.rig.groups(name).iter().map(|it| it.seq()).collect::<Vec<_>>();
+        assert_eq!(numbers("audio"), numbers("video"));
+        assert_eq!(sender.rig.core.target.settled_s(), Some(2));
+    }
+}
+
+#[test]
 fn a_regular_stream_does_not_wait_for_a_burst() {
     let mut sender = Sender::new(true);
     sender.run(70_000);
