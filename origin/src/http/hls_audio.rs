@@ -29,6 +29,10 @@ impl Demand for HlsAudio {
         self.streams.is_published_elsewhere(stream)
     }
 
+    fn is_audio_provisional(&self, stream: &StreamName) -> bool {
+        self.streams.awaits_first_publisher(stream)
+    }
+
     fn start(&self, stream: &StreamName) -> std::time::Duration {
         self.streams.demand(stream)
     }

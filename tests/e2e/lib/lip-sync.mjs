@@ -6,6 +6,8 @@ export const FRAME_RATE = 15;
 const WIDTH = 256;
 const HEIGHT = 144;
 const PERIOD_S = 3;
+/** The mean of a flash's first row is above this, also in a rendition that takes several frames to become white. */
+const FLASH_LUMA = 190;
 const LISTEN_RATE = 8000;
 const isOn = (time) => `lt(mod(${time},${PERIOD_S}),0.39)`;
 
@@ -32,7 +34,7 @@ export async function flashingClip(file, seconds, { video = '1', audio = '1', au
 /** The frames of a file, each with its `time` from the first and its `luma`. */
 export async function framesOf(file) {
   const { stdout, stderr } = await ffmpeg(
-    `-copyts -i ${file} -map 0:v:0 -vf extractplanes=y,showinfo -fps_mode passthrough -f rawvideo -`,
+    `-copyts -i ${file} -map 0:v:0 -vf extractplanes=y,scale=${WIDTH}:${HEIGHT},showinfo -fps_mode passthrough -f rawvideo -`,
   );
   const times = [...stderr.toString().matchAll(/pts_time:(\S+)/g)].map(([, time]) => Number(time));
   const size = WIDTH * HEIGHT;
@@ -56,7 +58,7 @@ function pair(flashes, beeps) {
 /** The lip sync of a file whose audio is played one sample after the other. */
 export async function lipSyncOfFile(file) {
   const frames = await framesOf(file);
-  const isFlash = ({ luma }) => luma.subarray(0, WIDTH).every((value) => value > 220);
+  const isFlash = ({ luma }) => luma.subarray(0, WIDTH).reduce((sum, value) => sum + value) > FLASH_LUMA * WIDTH;
   const flashes = frames.filter((frame, at) => at > 0 && isFlash(frame) && !isFlash(frames[at - 1]));
   const { stdout, stderr } = await ffmpeg(
     `-copyts -i ${file} -map 0:a:0 -af ashowinfo -ac 1 -ar ${LISTEN_RATE} -f f32le -`,
@@ -76,7 +78,7 @@ export async function lipSyncOfFile(file) {
 }
 
 /** Runs in the page: notes the media times at which flashes are shown and beeps are played. */
-async function listen(frameSeconds) {
+async function listen([frameSeconds, flashLuma]) {
   const video = window.playerOf?.().video ?? document.querySelector('video');
   const noted = { flashes: [], beeps: [] };
   window.lipSync = noted;
@@ -87,7 +89,8 @@ async function listen(frameSeconds) {
     const options = { rect: { x: 0, y: 0, width: frame.visibleRect.width, height: 2 } };
     const rows = new Uint8Array(frame.allocationSize(options));
     await frame.copyTo(rows, options);
-    const isFlash = rows.subarray(0, options.rect.width).every((value) => value > 220);
+    const { width } = options.rect;
+    const isFlash = rows.subarray(0, width).reduce((sum, value) => sum + value) > flashLuma * width;
     // A busy browser leaves frames out, or has gone on to the next. Such a flash has no known start.
     const isCurrent = Math.abs(frame.timestamp / 1e6 - mediaTime) < 0.01;
     const isKnown = isCurrent && before.isCurrent && mediaTime - before.mediaTime < 1.6 * frameSeconds;
@@ -116,7 +119,7 @@ async function listen(frameSeconds) {
 
 /** Begins to measure in a page that plays the clip by HTTP. The returned function gives the lip sync so far. */
 export async function watchLipSync(page) {
-  await page.evaluate(listen, 1 / FRAME_RATE);
+  await page.evaluate(listen, [1 / FRAME_RATE, FLASH_LUMA]);
   return async () => {
     const { flashes, beeps } = await page.evaluate(() => window.lipSync);
     return pair(flashes, beeps);

@@ -7,7 +7,7 @@ import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { launch, read, waitForAudio } from '../lib/browser.mjs';
 import { Operator } from '../lib/console.mjs';
-import { publishRtmp, publishSrt } from '../lib/encoders.mjs';
+import { publishRtmp, publishSrt, publishWhip } from '../lib/encoders.mjs';
 import { assertTone } from '../lib/frames.mjs';
 import { openSite } from '../lib/library.mjs';
 import { BINARY, ports, startCluster, startNode } from '../lib/node.mjs';
@@ -320,6 +320,39 @@ test('a movie plays before the show, moves at a drain and outlives its origin; o
   assert.deepEqual(more, []);
   const runs = runsIn(second.url + recording.download);
   assert.deepEqual(runs, ['publisher', 'fallback', 'publisher']);
+});
+
+test('players that wait for the show go on with a first publisher that has Opus, or no audio', async (t) => {
+  const encoders = {
+    'hall/opus': (at, stream) => publishWhip('first-opus', at, stream, SMALL),
+    'hall/mute': (at, stream) => publishRtmp('first-mute', at, stream, { ...SMALL, more: ['-an'] }),
+  };
+  const entry = `{streams=${JSON.stringify(Object.keys(encoders))},from="${image}",duration="always"}`;
+  const origin = await startNode('first-origin', { env: { HEADWATER_FALLBACK: `[${entry}]` } });
+  t.after(() => origin.kill());
+  const relay = await startNode('first-relay', { join: origin, relay: true });
+  t.after(() => relay.kill());
+  for (const [stream, publish] of Object.entries(encoders)) {
+    await origin.live(stream);
+    const playlistFaults = watchPlaylists([origin, relay], stream);
+    t.after(playlistFaults);
+    const screens = [
+      await openHlsJs(t, relay, stream),
+      await openLibrary(t, origin, stream, 'http'),
+      await openLibrary(t, relay, stream, 'webrtc'),
+    ];
+    await allShow(screens, 'fallback', Date.now());
+    const encoder = publish(origin, stream);
+    t.after(() => encoder.kill());
+    await allShow(screens, 'publisher', Date.now());
+    await allShow(screens, 'publisher', Date.now() + 6000);
+    if (stream === 'hall/opus') await waitForAudio(screens[2].page, 'whep');
+    await encoder.stop();
+    await allShow(screens, 'fallback', Date.now() + 3000);
+    await assertPlayedOn(...screens);
+    assert.deepEqual(await playlistFaults(), []);
+    await Promise.all(screens.map(({ page }) => page.context().close()));
+  }
 });
 
 test('a source and a backup encoder go first, an SRT target stays connected, and the duration ends it', async (t) => {

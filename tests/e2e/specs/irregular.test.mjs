@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { launch } from '../lib/browser.mjs';
 import { openSite } from '../lib/library.mjs';
 import { FRAME_RATE, flashingClip, framesOf, lipSyncOfFile, psnr, watchLipSync } from '../lib/lip-sync.mjs';
-import { startNode } from '../lib/node.mjs';
+import { ports, startNode } from '../lib/node.mjs';
 import { openPlayer, servePlayers } from '../lib/players.mjs';
 import { watchPlaylists } from '../lib/playlist-watch.mjs';
 import { Program } from '../lib/processes.mjs';
@@ -51,15 +51,22 @@ after(async () => {
   for (const node of [fixture.node, fixture.unsetNode]) await node?.kill();
 });
 
+/** Runs in the page: plays a stream, with the node's ClearKey licences if it is encrypted. */
+function startPlayer([name, url]) {
+  const licenseUrl = new URL('/drm/clearkey', url).href;
+  if (url.includes('/locked/')) window.shakaConfig = { drm: { servers: { 'org.w3.clearkey': licenseUrl } } };
+  return window.play(name, url);
+}
+
 /** Opens a player, and waits for its first frame. */
-async function play(node, stream, player) {
+async function play(node, stream, player, route = `hls/${stream}/index.m3u8`) {
   let page;
   if (player === 'library' || player === 'webrtc') {
     const attributes = { src: `${node.url}/${stream}`, protocol: player === 'library' ? 'http' : 'webrtc' };
     page = await openSite({ ...fixture, node }, `irregular-${player}`, attributes);
   } else {
     page = await openPlayer(fixture.browser, fixture.players, player);
-    await page.evaluate(([name, url]) => window.play(name, url), [player, `${node.url}/hls/${stream}/index.m3u8`]);
+    await page.evaluate(startPlayer, [player, `${node.url}/${route}`]);
   }
   const state = () =>
     page.evaluate(() => {
@@ -76,7 +83,8 @@ async function play(node, stream, player) {
       };
     });
   await until(`${player} shows ${stream}`, async () => (await state()).frames > 0);
-  const lipSync = player === 'webrtc' ? null : await watchLipSync(page);
+  // A page cannot read encrypted frames.
+  const lipSync = player === 'webrtc' || stream.startsWith('locked/') ? null : await watchLipSync(page);
   return { name: `${stream} in ${player}`, state, lipSync, close: () => page.context().close() };
 }
 
@@ -107,7 +115,10 @@ async function assertPlaying(players) {
 function assertInSync(name, pairs, least) {
   const lates = pairs.map(({ lateMs }) => lateMs);
   figures[name] = { flashes: lates.length, fromMs: Math.min(...lates), toMs: Math.max(...lates) };
-  assert.ok(lates.length >= least && lates.every((ms) => Math.abs(ms) <= LIP_SYNC_MAX_MS), `${name}: ${lates}`);
+  assert.ok(
+    lates.length >= least && lates.every((ms) => Math.abs(ms) <= LIP_SYNC_MAX_MS),
+    `${name}: ${JSON.stringify(pairs)}`,
+  );
 }
 
 async function close(players, least) {
@@ -179,6 +190,53 @@ for (const encoders of [{ cabac: '-bf 0', 'b-frames': '-bf 3' }, { cavlc: '-prof
     for (const each of shows) await assertFramesAsSent(each, (await finish(each, 9)).file);
   });
 }
+
+test('a still reaches DASH, SRT, a target, a rendition and encrypted HLS, also at a relay', async (t) => {
+  const END_S = 32;
+  const targetPort = await ports();
+  const env = {
+    HEADWATER_DRM: '[{streams="locked/*"}]',
+    HEADWATER_RENDITIONS: '[{streams="open/*",ladder=["96p"]}]',
+    HEADWATER_PUSH: `[{streams="open/*",to="rtmp://127.0.0.1:${targetPort}/live/key"}]`,
+    HEADWATER_INGEST__RECONNECT_WINDOW: '2s',
+  };
+  const origin = await startNode('irregular-origin', { env });
+  t.after(() => origin.kill());
+  const relay = await startNode('irregular-relay', { join: origin, relay: true });
+  t.after(() => relay.kill());
+  const save = (name, input) => {
+    const file = `${folder}/${name}.mkv`;
+    const args = `-nostdin -v warning ${input} -c copy ${file}`;
+    publishers.push(new Program(`irregular-${name}`, 'ffmpeg', args.split(' ')));
+    return { name, file, program: publishers.at(-1) };
+  };
+  const copies = [save('target', `-listen 1 -i rtmp://127.0.0.1:${targetPort}/live/key`)];
+  const clip = await flashingClip(`${folder}/outputs.flv`, END_S, { video: 'not(between(t,10.5,20.5))' });
+  const shows = await Promise.all(['open/slides', 'locked/lots'].map((stream) => publish(origin, stream, clip)));
+  await shows[0].at(2);
+  copies.push(save('srt', `-i srt://127.0.0.1:${relay.ports.srt}?streamid=read:open/slides`));
+  const tracks = ['video-96p', 'audio'].map((track) => `${relay.url}/hls/open/slides/-/${track}/index.m3u8`);
+  const players = await Promise.all([
+    play(relay, 'open/slides', 'dash.js', 'dash/open/slides/manifest.mpd'),
+    play(relay, 'locked/lots', 'shaka'),
+  ]);
+  copies.push(save('rendition', `-copyts -i ${tracks[0]} -i ${tracks[1]} -map 0 -map 1`));
+
+  for (const seconds of [17, END_S - 5]) {
+    await shows[0].at(seconds);
+    await assertPlaying(players);
+  }
+  await shows[0].at(END_S - 1);
+  await close(players, 2);
+  for (const { playlistFaults } of shows) assert.deepEqual(await playlistFaults(), []);
+  for (const { name, file, program } of copies) {
+    await program.exited;
+    const times = (await framesOf(file)).map(({ time }) => time);
+    const longest = Math.max(...times.slice(1).map((time, at) => time - times[at]));
+    assert.ok(times.at(-1) - times[0] > 22 && longest < 0.5, `${name} has no frame for ${longest} s: ${program.log()}`);
+    assertInSync(`a still by ${name}`, await lipSyncOfFile(file), 4);
+  }
+});
 
 test('audio that drifts, loses frames and pauses, from a slow clock that sends its buffer first', async () => {
   const END_S = 48;

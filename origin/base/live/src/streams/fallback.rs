@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::published::Published;
 use super::{PublishError, Streams};
-use crate::fallback::is_fallback;
+use crate::fallback::{is_before_first_publisher, is_fallback};
 use crate::ingest::{EndReason, Publisher, PublisherControl, StreamCore, Takeover};
 use crate::ownership::PublishRequest;
 use crate::sessions::SessionRef;
@@ -30,6 +30,15 @@ impl Streams {
     pub fn is_on_fallback(&self, name: &StreamName) -> bool {
         let is_here = self.shared.table.read(name, Published::is_on_fallback);
         is_here == Some(true) || self.publisher_elsewhere(name).is_some_and(is_fallback)
+    }
+
+    /// Whether a fallback feeds a stream that has had no publisher, at any node.
+    #[must_use]
+    pub fn awaits_first_publisher(&self, name: &StreamName) -> bool {
+        let here = self.shared.table.read(name, |stream| stream.core.lock().publisher());
+        here.flatten()
+            .or_else(|| self.publisher_elsewhere(name))
+            .is_some_and(is_before_first_publisher)
     }
 
     /// Claims a stream without a publisher for a fallback, which is in no list of sessions.

@@ -29,8 +29,8 @@ section! {
         /// How long it runs after the publisher has gone. With "always" it never ends, and a stream
         /// that is named in full also has it before its first publisher.
         duration: Stay = Stay::For(Duration::from_secs(300));
-        /// The audio before the first publisher: "aac", "opus" or "none". Choose what the publisher sends,
-        /// which is Opus from a browser: most HLS players cannot follow a change.
+        /// The audio before the first publisher: "aac", "opus" or "none". A publisher without audio gets
+        /// silence in this codec.
         audio: FirstAudio = FirstAudio::Aac;
         /// With false, these streams have no fallback, and one that runs ends.
         enabled: bool = true;
@@ -197,8 +197,7 @@ pub enum FirstAudio {
 }
 
 impl FirstAudio {
-    /// For a codec, its name in the API.
-    pub(super) fn name(self) -> &'static str {
+    fn name(self) -> &'static str {
         match self {
             Self::Aac => "aac",
             Self::Opus => "opus",

@@ -28,11 +28,11 @@ use headwater_context::versions::other_origins;
 use headwater_context::{Capability, Context};
 use headwater_http::api::Api;
 use headwater_live::sessions::{Role as SessionRole, SessionSnapshot};
-use headwater_media::{StreamName, TrackName};
+use headwater_media::StreamName;
 use parking_lot::Mutex;
 
 use self::api::Ending;
-use self::config::{Fallback, FirstAudio, Location};
+use self::config::{Fallback, Location};
 use self::library::Library;
 use self::loader::{LoadError, Loader};
 use self::supervisor::Supervisor;
@@ -75,26 +75,6 @@ impl Fallbacks {
         let is_older = |id| versions.iter().any(|it| it.0 == id && it.1 < FALLBACK_VERSION);
         let older = other_origins(&self.context.cluster).into_iter().find(|it| is_older(it.id));
         older.map(|origin| origin.name.to_string())
-    }
-
-    /// At the owner, if the publisher's audio is not what the fallback has before the first publisher.
-    fn audio_warning(&self, section: &Fallback, stream: &StreamName) -> Option<String> {
-        let streams = &self.context.streams;
-        let has_publisher = streams.silence(stream).is_some() && !streams.is_on_fallback(stream);
-        if !has_publisher || !section.is_standing(stream) {
-            return None;
-        }
-        let broadcast = streams.get(stream)?;
-        let sent = match broadcast.track(&TrackName::audio()) {
-            Some(audio) => audio.config()?.codec.name(),
-            None => broadcast.tracks().first()?.config().map(|_| FirstAudio::None.name())?,
-        };
-        (sent != section.audio.name()).then(|| {
-            format!(
-                "the fallback before the first publisher has other audio than this publisher, so HLS \
-                 players stop at the change: set `audio = \"{sent}\"` in its [[fallback]]"
-            )
-        })
     }
 
     fn has_waiting_publisher(&self, stream: &StreamName) -> bool {
@@ -147,7 +127,9 @@ impl Capability for Fallbacks {
 
     fn warnings(&self, stream: &StreamName) -> Vec<String> {
         let config = self.context.config();
-        let Some((section, _)) = Fallback::of(&config, stream) else { return Vec::new() };
+        if Fallback::of(&config, stream).is_none() {
+            return Vec::new();
+        }
         let problem = self.problems.lock().get(stream).map(|why| format!("the fallback: {why}"));
         let older = self.older_origin().map(|origin| {
             format!(
@@ -159,9 +141,6 @@ impl Capability for Fallbacks {
              its video, and set its keyframe interval to 2 s"
                 .to_owned()
         });
-        [problem, older, waiting, self.audio_warning(section, stream)]
-            .into_iter()
-            .flatten()
-            .collect()
+        [problem, older, waiting].into_iter().flatten().collect()
     }
 }

@@ -291,8 +291,7 @@ async fn an_origin_that_lacks_the_file_says_so_in_the_streams_warnings() {
 }
 
 #[tokio::test]
-async fn a_standing_fallback_begins_anew_with_other_audio_and_warns_of_a_publisher_with_other_audio()
- {
+async fn a_standing_fallback_begins_anew_with_other_audio() {
     let mut rig = Rig::start("").await;
     rig.node.serve(rig.fallbacks.clone());
     let path = rig.write("slate.png", &png(9));
@@ -309,17 +308,5 @@ async fn a_standing_fallback_begins_anew_with_other_audio_and_warns_of_a_publish
         until(|| codecs().filter(|codecs| codecs == wanted)).await;
     }
     assert_eq!(rig.fallbacks.warnings(&rig.stream), [""; 0]);
-    let (mut publisher, _session) = rig.node.publish("show").await;
-    let audio = publisher.add_track(MediaKind::Audio).unwrap();
-    let opus = OpusConfig { channels: 1, pre_skip: 0, input_sample_rate: 48_000 };
-    publisher.configure(audio, Codec::Opus(opus)).unwrap();
-    let mut times = (0..).map(|index| MediaTime::new(index * 960, ClockRate::OPUS));
-    let warning = until(|| {
-        let (time, payload) = (times.next()?, vec![0xf8, 0].into());
-        let frame = RawFrame { pts: time, dts: time, keyframe: true, capture: None, payload };
-        publisher.push(audio, frame, rig.node.context.clock.now()).unwrap();
-        rig.fallbacks.warnings(&rig.stream).pop()
-    })
-    .await;
-    assert!(warning.contains("set `audio = \"opus\"`"), "{warning}");
+    assert!(rig.node.context.streams.awaits_first_publisher(&rig.stream));
 }

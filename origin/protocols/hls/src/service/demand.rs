@@ -40,6 +40,12 @@ pub trait Demand: Send + Sync {
     /// this one in its multivariant playlist.
     fn prolong(&self, stream: &StreamName, codec: AudioCodec);
 
+    /// Whether the audio is only a stand-in, whose codec may change when the publisher comes. Players
+    /// are then given the transcoded tracks, which keep theirs.
+    fn is_audio_provisional(&self, _stream: &StreamName) -> bool {
+        false
+    }
+
     /// Starts a stream that is pulled on demand. Returns how long to wait for it: zero for other streams.
     /// Called again while the player waits.
     fn start(&self, _stream: &StreamName) -> std::time::Duration {

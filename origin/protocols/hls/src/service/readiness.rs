@@ -77,6 +77,18 @@ pub(super) fn is_settled(
     ((all_ready && players_can_start(stream, wanted, segments)) || old) && wanted.iter().all(has)
 }
 
+/// Whether the transcoded audio in each of the `wanted` codecs is up to date, with whole `segments`.
+pub(super) fn has_transcoded(
+    stream: &StreamRenditions,
+    wanted: &[AudioCodec],
+    segments: u32,
+) -> bool {
+    wanted.iter().all(|codec| {
+        let rendition = stream.get(&format!("audio-{}", codec.name()));
+        rendition.is_some_and(|one| is_active(stream, &one) && has_segments(&one, segments))
+    })
+}
+
 fn is_in(snapshot: &Snapshot, codec: AudioCodec) -> bool {
     snapshot.config.as_ref().is_some_and(|config| config.codec.name() == codec.name())
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use headwater_access::Access;
 use headwater_access::request::HttpRequest;
-use headwater_media::{BroadcastState, MediaKind};
+use headwater_media::{BroadcastState, MediaKind, TrackName};
 use http::header::{CONTENT_TYPE, HeaderValue, IF_NONE_MATCH, IF_RANGE, RANGE};
 use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 
@@ -25,7 +25,7 @@ use super::errors::{
 use super::observer::RequestObserver;
 use super::path::{PathError, Query, Resource, Route, Target};
 use super::readiness::{
-    is_active, is_being_transcoded, is_settled, require_active, require_rendition,
+    has_transcoded, is_active, is_being_transcoded, is_settled, require_active, require_rendition,
     segments_to_start, stopped, wake_time,
 };
 use super::renditions::{self, FAR_BACKLOG, NEAR_BACKLOG, START_BACKLOG};
@@ -421,6 +421,7 @@ impl HlsService {
         let (mut wanted, on_demand) = ask();
         let segments = if on_demand.is_zero() { 1 } else { segments_to_start(headers) };
         let patience = self.options.ready_timeout + wake_time(stream, on_demand, segments);
+        let is_provisional = self.demand.is_audio_provisional(stream.broadcast().name());
         let waited = wait_until(&self.waiting, vec![stream.changes()], |changes| {
             // The wait may last longer than a source or a transcode runs without viewers.
             if !on_demand.is_zero() {
@@ -431,7 +432,8 @@ impl HlsService {
             for rendition in list.iter().skip(changes.len() - 1) {
                 changes.push(rendition.changes());
             }
-            if is_settled(&list, &wanted, stream, segments) {
+            let awaits_copies = is_provisional && !has_transcoded(stream, &wanted, segments);
+            if is_settled(&list, &wanted, stream, segments) && !awaits_copies {
                 Check::Done(())
             } else {
                 Check::Wait(patience)
@@ -442,7 +444,12 @@ impl HlsService {
             Err(why) => return Err(wait_failed(why)),
         }
         let list = stream.list();
+        let hides_source =
+            is_provisional && !wanted.is_empty() && has_transcoded(stream, &wanted, 1);
         let entry = |rendition: &Arc<Rendition>| {
+            if hides_source && *rendition.name() == TrackName::audio() {
+                return None;
+            }
             let entry = || Entry::of(rendition.name(), rendition.version().snapshot());
             let is_published = stream.broadcast().rendition(rendition.name().as_str()).is_none();
             (is_published && is_active(stream, rendition)).then(entry).flatten()
@@ -490,7 +497,8 @@ impl HlsService {
         }
         let name = stream.broadcast().name();
         let listed_codecs = self.listed_codecs().iter().copied();
-        listed_codecs.filter(|codec| self.demand.want(name, *codec, false)).collect()
+        let by_name = self.demand.is_audio_provisional(name);
+        listed_codecs.filter(|codec| self.demand.want(name, *codec, by_name)).collect()
     }
 
     fn listed_codecs(&self) -> &'static [AudioCodec] {

@@ -122,9 +122,14 @@ struct FakeDemand {
     next: Mutex<Option<Broadcast>>,
     on_demand: Duration,
     starts: Mutex<usize>,
+    is_audio_provisional: bool,
 }
 
 impl Demand for FakeDemand {
+    fn is_audio_provisional(&self, _: &headwater_media::StreamName) -> bool {
+        self.is_audio_provisional
+    }
+
     fn start(&self, _: &headwater_media::StreamName) -> Duration {
         *self.starts.lock().unwrap() += 1;
         self.on_demand

@@ -62,6 +62,14 @@ impl AudioTarget {
         }
     }
 
+    /// Samples per packet and channel, as the encoders make them.
+    pub(super) fn frame_samples(self) -> u16 {
+        match self {
+            Self::Opus => 960,
+            Self::Aac => 1_024,
+        }
+    }
+
     /// The name of the transcoded track: `audio-opus` or `audio-aac`.
     #[must_use]
     pub fn track_name(self) -> TrackName {
@@ -407,10 +415,11 @@ impl Encoder {
 
     /// Samples per packet and channel.
     pub(super) fn frame_samples(&self) -> usize {
-        match self.inner {
-            AnyEncoder::Opus { .. } => 960,
-            AnyEncoder::Aac { .. } => 1_024,
-        }
+        let target = match self.inner {
+            AnyEncoder::Opus { .. } => AudioTarget::Opus,
+            AnyEncoder::Aac { .. } => AudioTarget::Aac,
+        };
+        target.frame_samples().into()
     }
 
     /// The encoder's delay, in samples.

@@ -51,6 +51,8 @@ pub(super) struct Converter {
     writer: TranscodedWriter,
     options: AudioOptions,
     chain: Option<Chain>,
+    /// The source has the target's codec, so its frames are copied.
+    is_copying: bool,
     /// The newest source group whose output group has not started yet.
     next: Option<GroupHeader>,
     /// Those of each source frame, until an output packet takes them.
@@ -95,11 +97,18 @@ impl Converter {
         writer: TranscodedWriter,
         options: AudioOptions,
     ) -> Self {
-        Self { target, writer, options, chain: None, next: None, events: VecDeque::new() }
+        let events = VecDeque::new();
+        Self { target, writer, options, chain: None, is_copying: false, next: None, events }
     }
 
     /// Processes the source's next item.
     pub(super) fn push(&mut self, item: Item) -> Result<(), BridgeError> {
+        if let Item::Group { group, .. } = &item {
+            self.is_copying = self.target.is(&group.header().config.codec);
+        }
+        if self.is_copying {
+            return self.copy(&item);
+        }
         match item {
             Item::Group { group, .. } => {
                 let header = group.header();
@@ -132,18 +141,51 @@ impl Converter {
         &self.writer
     }
 
+    /// A group begins with its first frame, since the owner adds empty ones to every track itself.
+    fn copy(&mut self, item: &Item) -> Result<(), BridgeError> {
+        match item {
+            Item::Group { group, .. } => {
+                self.writer.end_group();
+                self.chain = None;
+                self.events.clear();
+                self.next = Some(group.header().clone());
+            }
+            Item::Frame(frame) => {
+                let Some(slot) = frame.slot() else { return Ok(()) };
+                if let Some(header) = self.next.take() {
+                    let config = Arc::new(self.copied_config(&header.config));
+                    self.writer.begin_group(GroupHeader { config, ..header })?;
+                }
+                self.writer.append_with(slot.frame().clone(), slot.events().clone())?;
+            }
+            Item::GroupEnd(_) | Item::End => self.writer.end_group(),
+        }
+        Ok(())
+    }
+
+    /// A playlist's part target must not change, so copies have that of converted frames.
+    fn copied_config(&self, source: &TrackConfig) -> TrackConfig {
+        let converted = MediaDuration::new(self.parts().target_ticks.into(), ClockRate::OPUS);
+        let ticks = converted.to_rate(source.rate).ticks();
+        let target_ticks = u32::try_from(ticks).unwrap_or(u32::MAX).max(source.parts.frame_ticks);
+        TrackConfig { parts: PartPlan { target_ticks, ..source.parts }, ..source.clone() }
+    }
+
+    fn parts(&self) -> PartPlan {
+        let frame = self.target.frame_samples().into();
+        PartPlan::for_cadence(frame, 1, ClockRate::OPUS, self.options.part_target)
+    }
+
     fn build(&self, header: &GroupHeader) -> Result<Chain, BridgeError> {
         let decoder = Decoder::new(&header.config.codec)?;
         let channels = decoder.channels;
         let encoder = Encoder::new(self.target, channels, self.options.bitrate_bps)?;
-        let frame = u32::try_from(encoder.frame_samples()).unwrap_or(960);
-        let parts = PartPlan::for_cadence(frame, 1, ClockRate::OPUS, self.options.part_target);
         let config = Arc::new(TrackConfig {
             // The output configuration depends only on the source's, so it shares the version.
             version: header.config.version,
             codec: encoder.codec()?,
             rate: ClockRate::OPUS,
-            parts,
+            parts: self.parts(),
         });
         Ok(Chain {
             version: header.config.version,

@@ -1,7 +1,7 @@
 //! Audio bridges: on-demand transcodes from AAC to Opus for WebRTC, and from Opus to AAC for HLS.
 //!
 //! A bridge adds an audio track with the same groups to the broadcast. It runs while it has
-//! listeners and lingers afterwards. The bridge of a further language is local: its track is in a
+//! listeners and lingers afterwards, and copies the frames while the source has its codec. The bridge of a further language is local: its track is in a
 //! broadcast of its own, which only this node's WebRTC sessions read.
 
 mod codecs;
@@ -222,7 +222,8 @@ impl AudioBridges {
     ) -> Option<Listening> {
         let (target, now) = (key.1, self.shared.clock.now().micros());
         let codec = source.config()?.codec.clone();
-        if target.is(&codec) || !AudioTarget::can_read(&codec) {
+        let is_needless = target.is(&codec) && !tracks.needs_copy(&target.track_name());
+        if is_needless || !AudioTarget::can_read(&codec) {
             return None;
         }
         if running.len() >= self.shared.options.bridges_max {

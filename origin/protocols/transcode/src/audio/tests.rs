@@ -245,6 +245,52 @@ async fn no_bridge_starts_for_the_source_codec() {
 }
 
 #[tokio::test]
+async fn before_the_first_publisher_a_bridge_copies_and_then_converts_its_other_codec() {
+    let mut show = source(AudioTarget::Aac, 4);
+    show.write(0..0);
+    let owned = published(&show);
+    owned(&show.broadcast).unwrap().await_first_publisher(true);
+    let bridges = AudioBridges::new(Clock::start(), AudioOptions::default(), owned);
+    let _listening = bridges.listen(&show.broadcast, AudioTarget::Aac).unwrap();
+
+    let opus = source(AudioTarget::Opus, 2);
+    show.config = Arc::new(TrackConfig { version: ConfigVersion(4), ..(*opus.config).clone() });
+    (show.packets, show.size, show.discontinuity) = (opus.packets, opus.size, DiscontinuitySeq(1));
+    show.begin_group(3, 210);
+    (210..300).for_each(|packet| show.append(packet));
+    let track = show.broadcast.track(&AudioTarget::Aac.track_name()).unwrap();
+    let converted = async {
+        while track.newest().is_none_or(|group| group.seq().0 < 3 || group.len() < 50) {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(10), converted).await.unwrap();
+
+    let [copied, sent] = [&track, &show.writer.track()].map(|track| {
+        let group = Arc::clone(&track.window()[1]);
+        let frames = (0..group.len()).map(|n| group.frame(n).unwrap().clone());
+        frames.map(|frame| (frame.pts, frame.payload)).collect::<Vec<_>>()
+    });
+    assert_eq!(copied, sent);
+    for config in track.window().iter().map(|group| &group.header().config) {
+        assert_eq!((config.codec.name(), config.parts.target_ticks), ("aac", 6 * 1_024));
+    }
+}
+
+#[tokio::test]
+async fn a_new_owner_goes_on_with_a_track_that_has_the_source_s_codec() {
+    let mut source = source(AudioTarget::Aac, 1);
+    source.write(0..0);
+    let name = AudioTarget::Aac.track_name();
+    let inherited = source.broadcast.add_track(name, MediaKind::Audio).unwrap();
+    let clock = (Clock::start(), Arc::new(PauseDetector::new(Duration::MAX)));
+    let tracks = TranscodedTracks::new(source.broadcast.clone(), clock, vec![inherited]);
+    let owned = Arc::new(move |_: &Broadcast| Some(tracks.clone()));
+    let bridges = AudioBridges::new(Clock::start(), AudioOptions::default(), owned);
+    assert!(bridges.listen(&source.broadcast, AudioTarget::Aac).is_some());
+}
+
+#[tokio::test]
 async fn a_bridge_ends_after_its_last_listener_and_can_begin_again() {
     let mut source = source(AudioTarget::Opus, 4);
     source.write(0..0);

@@ -64,3 +64,23 @@ async fn only_the_configured_codecs_are_listed() {
         assert!(text.contains(listed) && !text.contains(left_out), "{text}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn audio_that_stands_in_is_listed_under_the_name_that_keeps_its_codec() {
+    let demand = FakeDemand { is_audio_provisional: true, ..FakeDemand::default() };
+    let server = Server::with(HlsOptions::default(), Arc::new(demand));
+    let mut audio = Rig::on(&server.broadcast, "audio", aac());
+    audio.group_of_seconds(2);
+    audio.group_of_seconds(1);
+    server.settle().await;
+    let without_copy = server.get("/hls/a/index.m3u8").await;
+    assert!(without_copy.text().contains("-/audio/"), "a node that cannot copy lists the source");
+
+    let waiting = server.begin("/hls/a/index.m3u8").await;
+    assert!(!waiting.is_finished());
+    let mut copy = Rig::on(&server.broadcast, "audio-aac", aac());
+    copy.group_of_seconds(2);
+    copy.group_of_seconds(1);
+    let text = waiting.await.unwrap().text().to_owned();
+    assert!(text.contains("-/audio-aac/") && !text.contains("-/audio/"), "{text}");
+}
