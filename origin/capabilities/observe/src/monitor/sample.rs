@@ -5,7 +5,7 @@ use std::time::Duration;
 use headwater_context::Context;
 use headwater_context::meeting::CurrentSfu;
 use headwater_live::layers::newest;
-use headwater_media::{Broadcast, Codec, MediaKind, SessionId, Track};
+use headwater_media::{Broadcast, Codec, MediaKind, SessionId, Track, clock_step};
 
 use super::publisher::Sample;
 use headwater_context::measure::measure;
@@ -34,7 +34,8 @@ pub(super) fn take(
     let (now, captured) = (context.clock.now(), [video, audio].map(|track| newest(track?)));
     let webrtc_loss = || Some(sfu()?.session(session)?.loss.max(0.0));
     Sample {
-        at_ms: now.micros() / 1_000,
+        // A step of the node's clock is no drift of the publisher's.
+        at_ms: (now.micros() - clock_step::micros()) / 1_000,
         media_ms: [video, audio]
             .into_iter()
             .flatten()
