@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use headwater_live::streams::TranscodedWriter;
-use headwater_media::codec::CodecError;
+use headwater_media::codec::{CodecError, filler};
 use headwater_media::event::Events;
 use headwater_media::{
     ClockRate, ConfigVersion, DiscontinuitySeq, Frame, GroupHeader, Item, MediaDuration, MediaTime,
@@ -30,6 +30,9 @@ const DRIFT_SAMPLES: i64 = SLACK_SAMPLES / 2;
 const DRIFT_STEP_SAMPLES: u64 = 336;
 /// Stretch by at most 1 %, which is inaudible.
 const STRETCH_DIVISOR: i64 = 100;
+
+/// After so many frames of the owner's silence, no sound is left in the decoder or the encoder.
+const SILENT_FRAMES_MIN: u32 = 4;
 
 /// Source frames whose events wait for an output packet. More come only while none can be written.
 const EVENT_FRAMES_MAX: usize = 256;
@@ -74,6 +77,9 @@ struct Chain {
     surplus: usize,
     /// Timestamp of the next output packet, at [`RATE`].
     out: i64,
+    /// The frame with which the owner fills a pause of AAC, and how many have come in a row.
+    silence: Option<Bytes>,
+    silent_frames: u32,
 }
 
 /// The decoder's position: a start time and the contiguous samples decoded since.
@@ -198,12 +204,16 @@ impl Converter {
             offset: 0,
             surplus: 0,
             out: 0,
+            silence: filler::silence(&header.config.codec, 0),
+            silent_frames: 0,
         })
     }
 
     fn convert(&mut self, frame: &Frame) -> Result<(), BridgeError> {
         let Some(chain) = &mut self.chain else { return Ok(()) };
         chain.decode(frame)?;
+        let is_silence = chain.silence.as_ref() == Some(&frame.payload);
+        chain.silent_frames = if is_silence { chain.silent_frames.saturating_add(1) } else { 0 };
         let size = chain.encoder.frame_samples();
         loop {
             let Some(chain) = &mut self.chain else { return Ok(()) };
@@ -215,13 +225,14 @@ impl Converter {
             let at = chain.out;
             chain.out += i64::try_from(size).unwrap_or(0);
             if let Some(packet) = chain.encoder.encode(&block)? {
+                let packet = chain.filler().unwrap_or_else(|| packet.into());
                 self.write(at, packet, frame)?;
             }
         }
     }
 
     /// Appends a packet with timestamp `at`, starting a new group if one is due.
-    fn write(&mut self, at: i64, packet: Vec<u8>, source: &Frame) -> Result<(), BridgeError> {
+    fn write(&mut self, at: i64, packet: Bytes, source: &Frame) -> Result<(), BridgeError> {
         let Some(chain) = self.chain.as_ref().filter(|_| !self.writer.must_wait()) else {
             return Ok(());
         };
@@ -248,7 +259,7 @@ impl Converter {
             duration: MediaDuration::new(size, ClockRate::OPUS),
             keyframe: true,
             capture: source.capture,
-            payload: Bytes::from(packet),
+            payload: packet,
         };
         let events = self.take_events();
         Ok(self.writer.append_with(frame, events)?)
@@ -278,6 +289,15 @@ impl Converter {
 }
 
 impl Chain {
+    /// In a pause of the source: silence that WebRTC leaves out. It comes late, which would make
+    /// browsers lengthen their buffers.
+    fn filler(&self) -> Option<Bytes> {
+        if self.silent_frames < SILENT_FRAMES_MIN {
+            return None;
+        }
+        filler::silence(&self.config.codec, self.config.parts.frame_ticks)
+    }
+
     /// Decodes a frame and aligns it with its timestamp: inserts silence for a gap, drops an
     /// overlap, or restarts after a large jump.
     fn decode(&mut self, frame: &Frame) -> Result<(), BridgeError> {

@@ -2,6 +2,7 @@ use std::f32::consts::TAU;
 
 use bytes::Bytes;
 use headwater_live::ownership::PauseDetector;
+use headwater_media::codec::filler;
 use headwater_media::limits::BusLimits;
 use headwater_media::{
     ClockRate, ConfigVersion, DiscontinuitySeq, Epoch, Frame, GroupHeader, GroupSeq, MediaDuration,
@@ -199,6 +200,23 @@ async fn lost_packets_become_silence_and_later_audio_stays_in_sync() {
     let actual = second + onset(&samples[second..]).unwrap();
     let wanted = second + 12_000;
     assert!(actual.abs_diff(wanted) <= 240, "{actual} for {wanted}");
+}
+
+#[tokio::test]
+async fn a_filled_pause_stays_one_that_webrtc_leaves_out() {
+    let mut source = source(AudioTarget::Aac, 4);
+    let silence = filler::silence(&source.config.codec, 0).unwrap();
+    source.packets[30..100].fill(silence.to_vec());
+    source.write(0..0);
+    let (track, _listening) = bridged(&source, AudioTarget::Opus).await;
+    let (codec, window) = (track.config().unwrap().codec.clone(), track.window());
+    let frames = window.iter().flat_map(|group| (0..group.len()).filter_map(|n| group.frame(n)));
+    let fillers = frames.filter(|frame| filler::is_filler(&codec, &frame.payload)).count();
+    assert!((68..=74).contains(&fillers), "{fillers} packets for 70 frames");
+    let (first, samples) = decode(&track);
+    let after = 2 * RATE as usize;
+    let actual = first + (after + onset(&samples[after..]).unwrap()) as i64;
+    assert!((actual - BASE - 108_000).abs() <= 240, "{actual}");
 }
 
 #[tokio::test]
