@@ -238,18 +238,18 @@ test('a still reaches DASH, SRT, a target, a rendition and encrypted HLS, also a
   }
 });
 
-test('audio that drifts, loses frames and pauses, from a slow clock that sends its buffer first', async () => {
-  const END_S = 48;
+test('audio that drifts and loses frames, from a slow clock that sends its buffer first', async () => {
+  const END_S = 42;
   // Frames are lost between the beeps.
-  const audio = 'not(between(mod(t,3),1,1.1))*not(between(t,19,29))';
+  const audio = 'not(between(mod(t,3),1,1.1))';
   const clip = await flashingClip(`${folder}/audio.flv`, END_S, { audio, audioSlow: 0.005 });
   const pace = '-readrate 0.98 -readrate_initial_burst 6';
   const sentAt = Date.now();
   const show = await publish(fixture.node, 'live/audio', clip, { pace, ffmpeg: STATIC_FFMPEG });
   const players = await playAll(show, HTTP_PLAYERS);
-  await show.at(18);
+  await show.at(22);
   await assertPlaying(players);
-  assert.match(await warningsOf(show), /viewers get silence/);
+  assert.match(await warningsOf(show), /audio is missing, and is replaced by silence/);
   await show.at(END_S - 7);
   await close(players, 5);
   const { file } = await finish(show, 11);
@@ -261,9 +261,10 @@ test('audio that drifts, loses frames and pauses, from a slow clock that sends i
   assert.ok(Math.abs(seconds - 4) < 0.5, `a clip of 4 s lasts ${seconds}`);
 });
 
-test('a node whose clock is set, and a stream that is given a ladder', async () => {
-  const END_S = 30;
-  const show = await publish(fixture.unsetNode, 'live/clock', await flashingClip(`${folder}/clock.flv`, END_S));
+test('a node whose clock is set, and a stream that is given a ladder and whose audio pauses', async () => {
+  const END_S = 39;
+  const clip = await flashingClip(`${folder}/clock.flv`, END_S, { audio: 'not(between(t,19.6,28.5))' });
+  const show = await publish(fixture.unsetNode, 'live/clock', clip);
   const players = await playAll(show, [...HTTP_PLAYERS, 'webrtc']);
   await show.at(9);
   setClock(0);
@@ -272,7 +273,12 @@ test('a node whose clock is set, and a stream that is given a ladder', async () 
   await send(show.node, 'PUT', '/api/v1/settings/renditions/all', { streams: '**', ladder: ['96p'] });
   const multivariant = `${show.node.url}/hls/${show.stream}/index.m3u8`;
   await until('the ladder is listed', async () => (await (await fetch(multivariant)).text()).includes('video-96p'));
-  await show.at(END_S - 6);
+  await show.at(22);
+  players.push(await play(show.node, show.stream, 'webrtc'));
+  await show.at(26);
+  await assertPlaying(players);
+  assert.match(await warningsOf(show), /^[^\n]*viewers get silence[^\n]*$/);
+  await show.at(END_S - 4);
   await assertPlaying(players);
   await close(players, 4);
   const { end } = await finish(show, 9);
