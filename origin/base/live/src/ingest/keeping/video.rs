@@ -309,13 +309,15 @@ impl VideoKeeper {
         let Some(next) = self.pending.front().filter(|_| self.held_since.is_none()) else {
             return Some(self.fill_to);
         };
+        let delay = self.end.pts - self.end.dts;
         if next.keyframe {
-            return Some(next.pts.min(next.dts + EARLY_MIN));
+            // At a low frame rate, an encoder's delay of two frames is seconds.
+            return Some(next.pts.min(next.dts + delay + EARLY_MIN));
         }
         // Its predecessors may still be in the encoder.
         let is_reencoded = self.stills.is_on_air() && self.stills.has_encoder();
         // B-frames that follow it are shown before it, but not before its DTS.
-        let is_in_order = next.pts - next.dts == self.end.pts - self.end.dts;
+        let is_in_order = next.pts - next.dts == delay;
         let shown = if is_in_order { next.pts } else { next.dts };
         (!is_reencoded).then_some(shown)
     }

@@ -162,20 +162,37 @@ fn a_publisher_cannot_have_more_filled_than_time_has_passed() {
     assert!((14 * SECOND..16 * SECOND).contains(&filled), "{filled}");
 }
 
+/// Sends one frame in place of the usual video, at its DTS. Times are in frames.
+fn send_reordered(sender: &mut Sender, dts: i64, pts: i64, keyframe: bool) {
+    sender.conduct.is_video_paused = true;
+    sender.run((dts * SECOND / 30 - sender.time).max(0));
+    let [dts, pts] = [dts, pts].map(|frames| MediaTime::new(frames * FRAME, ClockRate::VIDEO));
+    let payload = slice(keyframe, pts.micros());
+    let frame = RawFrame { pts, dts, keyframe, capture: None, payload };
+    let rig = &mut sender.rig;
+    rig.core.push(rig.epoch, rig.video.unwrap(), frame, rig.now).unwrap();
+    sender.read();
+}
+
+#[test]
+fn an_encoder_with_b_frames_that_falls_to_one_frame_a_second_stays_in_time() {
+    let mut sender = begun(true);
+    let shown = (6..20).map(|second| second * 30);
+    let decoded = [151, 152].into_iter().chain(shown.clone());
+    for (dts, pts) in decoded.zip(shown) {
+        send_reordered(&mut sender, dts, pts, pts % 60 == 0);
+    }
+    assert_eq!(sender.video.offsets().count(), 165);
+    assert!(sender.lip_sync_error(0) < 45_000, "{}", sender.lip_sync_error(0));
+}
+
 #[test]
 fn b_frames_whose_decode_times_lie_before_a_pause_wait_for_its_end() {
     let mut sender = begun(true);
-    sender.conduct.is_video_paused = true;
-    // In decode order: the DTS, and the PTS, in frames. The pause lasts from 151 to 750.
+    // The pause lasts from 151 to 750.
     for (dts, pts) in [(151, 753), (152, 751), (751, 752), (752, 756), (753, 754), (754, 755)] {
-        sender.run((dts * SECOND / 30 - sender.time).max(0));
-        let [dts, pts] = [dts, pts].map(|frames| MediaTime::new(frames * FRAME, ClockRate::VIDEO));
-        let payload = slice(false, pts.micros());
-        let frame = RawFrame { pts, dts, keyframe: false, capture: None, payload };
-        let rig = &mut sender.rig;
-        rig.core.push(rig.epoch, rig.video.unwrap(), frame, rig.now).unwrap();
+        send_reordered(&mut sender, dts, pts, false);
     }
-    sender.read();
     assert_eq!(sender.video.offsets().count(), 157);
     assert!(sender.lip_sync_error(0) < 100, "{}", sender.lip_sync_error(0));
     assert!(sender.video.repeats() > 580);
