@@ -10,6 +10,7 @@ use super::renditions::NEAR_BACKLOG;
 use super::reply::{self, Problem, Reply};
 use super::serve::{HlsService, RequestParts, has_complete_segment};
 use crate::packager::multivariant::{self, AudioChoice, Labelled};
+use crate::packager::snapshot::Snapshot;
 use crate::packager::subtitles::{self, SEPARATOR};
 use crate::packager::{Rope, StreamRenditions};
 
@@ -19,7 +20,7 @@ const SEGMENTS_PROBED: usize = 3;
 ///
 /// Unless it declares or rules out closed captions, Shaka looks for them in three segments, and fails to start
 /// if one of them is still open. But they may begin later, so they are ruled out only while a playlist is that
-/// short.
+/// short, or has just had a gap, which Shaka passes over.
 pub(super) fn multivariant(
     stream: &StreamRenditions,
     entries: &[Labelled],
@@ -27,7 +28,7 @@ pub(super) fn multivariant(
 ) -> Option<String> {
     let is_short = |entry: &Labelled| {
         let version = stream.get(entry.name.as_str()).map(|rendition| rendition.version());
-        version.is_none_or(|version| version.snapshot().listed().len() <= SEGMENTS_PROBED)
+        version.is_none_or(|version| may_probe_open_segment(version.snapshot()))
     };
     let tracks = CaptionTracks::of(stream.broadcast());
     let are_ruled_out = tracks.channels.is_empty()
@@ -41,6 +42,12 @@ pub(super) fn multivariant(
             carrier.as_ref().map_or(first, |carrier| carrier.name())
         )
     }))
+}
+
+fn may_probe_open_segment(snapshot: &Snapshot) -> bool {
+    let are_gaps = || snapshot.listed().iter().map(|segment| segment.is_gap());
+    are_gaps().filter(|is_gap| !is_gap).count() <= SEGMENTS_PROBED
+        || are_gaps().rev().take(SEGMENTS_PROBED).any(|is_gap| is_gap)
 }
 
 /// The carrier's name and the language.

@@ -556,3 +556,18 @@ async fn a_delta_update_is_given_where_it_is_shorter() {
         assert!(text.contains("#EXT-X-SKIP:SKIPPED-SEGMENTS=4\n"), "{text}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn captions_are_ruled_out_while_shaka_would_search_the_open_segment() {
+    let server = Server::new();
+    let mut rig = server.video();
+    let mut ruled_out = Vec::new();
+    for group in 0..9 {
+        rig.skip_groups((group == 5).into());
+        rig.group_of_seconds(2);
+        server.settle().await;
+        let playlist = server.get("/hls/a/index.m3u8").await;
+        ruled_out.extend(playlist.text().contains("CLOSED-CAPTIONS=NONE").then_some(group));
+    }
+    assert_eq!(ruled_out, [0, 1, 2, 5, 6]);
+}
