@@ -9,7 +9,8 @@ const PERIOD_S = 3;
 /** The mean of a flash's first row is above this, also in a rendition that takes several frames to become white. */
 const FLASH_LUMA = 190;
 const LISTEN_RATE = 8000;
-const isOn = (time) => `lt(mod(${time},${PERIOD_S}),0.39)`;
+/** Not at the very start, where a player or a takeover may cut the beep. */
+const isOn = (time) => `gt(${time},1)*lt(mod(${time},${PERIOD_S}),0.39)`;
 
 function ffmpeg(args) {
   const options = { encoding: 'buffer', maxBuffer: 256 << 20, timeout: 120_000, killSignal: 'SIGKILL' };
@@ -20,9 +21,10 @@ function ffmpeg(args) {
  * Makes an FLV file with keyframes two seconds apart. `video` and `audio` are expressions of `t` that say when a track
  * has frames. With `audioSlow`, the audio has that share fewer samples than its timestamps say.
  */
-export async function flashingClip(file, seconds, { video = '1', audio = '1', audioSlow = 0, x264 = '-bf 0' } = {}) {
+export async function flashingClip(file, seconds, options = {}) {
+  const { video = '1', audio = '1', audioSlow = 0, x264 = '-bf 0', size = `${WIDTH}x${HEIGHT}` } = options;
   const flash = `drawbox=color=white:thickness=fill:enable='${isOn('t')}'`;
-  const picture = `testsrc2=size=${WIDTH}x${HEIGHT}:rate=${FRAME_RATE},${flash},select='${video}'`;
+  const picture = `testsrc2=size=${size}:rate=${FRAME_RATE},${flash},select='${video}'`;
   const sound = `aevalsrc='sin(2*PI*440*t)*(0.04+0.5*${isOn(`t*${1 + audioSlow}`)})':sample_rate=48000`;
   const damage = `setts=ts=TS*${1 + audioSlow},noise=drop='not(${audio.replaceAll(/\bt\b/g, '(pts/1000)').replaceAll(',', '\\,')})':amount=0`;
   await ffmpeg(`-f lavfi -i ${picture} -f lavfi -i ${sound} -t ${seconds} -fps_mode passthrough

@@ -11,7 +11,7 @@ import { ports, startNode } from '../lib/node.mjs';
 import { openPlayer, servePlayers } from '../lib/players.mjs';
 import { watchPlaylists } from '../lib/playlist-watch.mjs';
 import { Program } from '../lib/processes.mjs';
-import { download, scratchFolder, send } from '../lib/services.mjs';
+import { download, ffmpeg as runFfmpeg, scratchFolder, send } from '../lib/services.mjs';
 import { STATIC_FFMPEG } from '../lib/tools.mjs';
 import { report, until } from '../lib/wait.mjs';
 
@@ -283,4 +283,41 @@ test('a node whose clock is set, and a stream that is given a ladder and whose a
   await close(players, 4);
   const { end } = await finish(show, 9);
   assert.ok(Math.abs(Date.parse(end) - Date.now()) < 10_000, `the recording ends at ${end}`);
+});
+
+test('a publisher that gains audio, goes away for twelve seconds, and returns above the lowest rung', async (t) => {
+  runFfmpeg(`-f lavfi -i color=navy:s=256x144 -frames:v 1 ${folder}/slate.png`);
+  const env = {
+    HEADWATER_FALLBACK: `[{streams="live/*",from="${folder}/slate.png",duration="14s"}]`,
+    HEADWATER_RENDITIONS: '[{streams="live/*",ladder=["96p"]}]',
+    HEADWATER_RECORD: `[{streams="live/*",to="${folder}/returns"}]`,
+  };
+  const node = await startNode('irregular-returns', { env });
+  t.after(() => node.kill());
+  const [small, large] = await Promise.all([
+    flashingClip(`${folder}/small.flv`, 14, { size: '128x72' }),
+    flashingClip(`${folder}/large.flv`, 14),
+  ]);
+  runFfmpeg(`-i ${small} -t 4 -an -c copy ${folder}/mute.flv`);
+  const first = await publish(node, 'live/returns', `${folder}/mute.flv`);
+  await first.program.exited;
+  const second = await publish(node, 'live/returns', small);
+  await second.at(2);
+  const players = await playAll(second, HTTP_PLAYERS);
+  await second.program.exited;
+  await sleep(8000);
+  await assertPlaying(players);
+  await second.at(14 + 12);
+  const third = await publish(node, 'live/returns', large);
+  await third.at(10);
+  await assertPlaying(players);
+  await third.at(13.5);
+  await close(players, 5);
+  for (const { playlistFaults } of [first, second]) assert.deepEqual(await playlistFaults(), []);
+  await third.program.exited;
+  await until(
+    'the fallback is ended',
+    async () => (await send(node, 'DELETE', '/api/v1/streams/live/returns/-/fallback')).ok,
+  );
+  await finish(third, 8);
 });
