@@ -287,11 +287,14 @@ impl StreamCore {
         self.warnings.clear();
         let is_new = self.end_micros().is_none();
         let zero = *self.zero.get_or_insert_with(|| SourceClock::zero_for(now));
+        let mut clock = SourceClock::new(zero, self.slew);
+        // Dates must not go back into those of the previous publisher.
+        clock.set_leeway(if is_new { i64::MAX } else { RESUME_DISTANCE_MICROS });
         self.session = Some(Session {
             id,
             since: now,
             last_arrival: now,
-            clock: SourceClock::new(zero, self.slew),
+            clock,
             tracks: Vec::new(),
             video_since: None,
             leader: None,
@@ -396,6 +399,12 @@ impl StreamCore {
     pub(crate) fn wait_long_for_video(&mut self, epoch: Epoch) {
         if let Some(session) = self.session(epoch) {
             session.waits_long_for_video = true;
+        }
+    }
+
+    pub(crate) fn announce_group(&mut self, epoch: Epoch, track: TrackId, frames: u32) {
+        if let Some(track) = self.session(epoch).and_then(|it| it.tracks.get_mut(track.0)) {
+            track.announced_length = Some(frames);
         }
     }
 

@@ -46,6 +46,8 @@ pub(super) struct Drift {
     is_starting: bool,
     /// The session began with a burst.
     burst: bool,
+    /// Until a frame has its date: by how much earlier than the first frame's arrival says that may be.
+    pub(super) leeway: i64,
     open: Least,
     /// Oldest first.
     closed: VecDeque<Least>,
@@ -63,6 +65,7 @@ impl Drift {
             began: None,
             is_starting: true,
             burst: false,
+            leeway: 0,
             open: Least { window_start: WallTime::default(), delay: i64::MAX },
             closed: VecDeque::new(),
             followed: None,
@@ -104,6 +107,12 @@ impl Drift {
         if delay < self.slew - threshold {
             (self.base, self.slew, self.burst) = (delay, delay, true);
             self.first_delay = delay;
+        } else if self.leeway > 0 && delay < self.slew {
+            // Later, that would be a step of the dates.
+            let gain = (self.slew - delay).min(self.leeway);
+            self.leeway -= gain;
+            self.slew -= gain;
+            (self.base, self.wall_slew) = (self.slew, self.slew);
         }
         self.first_delay = self.first_delay.min(delay).max(self.base);
         self.update_dates();

@@ -312,6 +312,11 @@ impl Publisher {
         self.core.lock().wait_long_for_video(self.epoch);
     }
 
+    /// Says how many frames the group of a track's next keyframe has, so that playlists hint its end.
+    pub fn announce_group(&mut self, track: TrackId, frames: u32) {
+        self.core.lock().announce_group(self.epoch, track, frames);
+    }
+
     /// Whether to request a keyframe now: at the start, every `keyframe_interval`, and for viewers
     /// at most once per second. Call it about every 50 ms; `true` counts as a request sent.
     pub fn wants_keyframe(&mut self, now: WallTime) -> bool {

@@ -267,6 +267,11 @@ impl SourceClock {
         self.drift.lost_micros()
     }
 
+    /// Lets frames that show the first one to have been late move its date back, by `micros` at most.
+    pub(super) fn set_leeway(&mut self, micros: i64) {
+        self.drift.leeway = micros;
+    }
+
     /// Follows a step of our clock.
     pub(super) fn step_clock(&mut self, micros: i64) {
         let of_tracks = self.tracks.iter_mut().flat_map(|track| {

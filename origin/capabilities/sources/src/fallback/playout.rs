@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use headwater_live::ingest::RawFrame;
-use headwater_media::{ClockRate, Codec, MediaDuration, MediaTime};
+use headwater_media::{ClockRate, Codec, MediaDuration, MediaKind, MediaTime};
 use headwater_transcode::video::clip::Clip;
 
 use super::format::StreamFormat;
@@ -31,6 +31,8 @@ pub(super) struct Due {
     pub(super) track: usize,
     /// With the first frame of each clip.
     pub(super) codec: Option<Codec>,
+    /// With a keyframe of video: the frames up to the next.
+    pub(super) group_frames: Option<u32>,
     pub(super) frame: RawFrame,
 }
 
@@ -60,10 +62,19 @@ impl Position {
         self.clip.frames.get(self.index).is_some_and(|frame| frame.keyframe)
     }
 
+    fn group_frames(&self) -> Option<u32> {
+        if self.clip.codec.kind() != MediaKind::Video || !self.is_at_keyframe() {
+            return None;
+        }
+        let later = self.clip.frames.iter().skip(self.index + 1);
+        u32::try_from(1 + later.take_while(|frame| !frame.keyframe).count()).ok()
+    }
+
     fn take(&mut self, track: usize) -> Option<Due> {
         let (encoded, time) = (self.clip.frames.get(self.index)?, self.time);
         let (keyframe, payload) = (encoded.keyframe, encoded.payload.clone());
         let was_configured = std::mem::replace(&mut self.is_configured, true);
+        let group_frames = self.group_frames();
         self.index += 1;
         self.time = time.plus(MediaDuration::new(self.clip.frame_ticks.into(), self.clip.rate));
         if self.time.micros() >= self.period_end_micros || self.index == self.clip.frames.len() {
@@ -73,6 +84,7 @@ impl Position {
         Some(Due {
             track,
             codec: (!was_configured).then(|| self.clip.codec.clone()),
+            group_frames,
             frame: RawFrame { pts: time, dts: time, keyframe, capture: None, payload },
         })
     }

@@ -65,7 +65,10 @@ async fn play(
             playout.replace(reels.borrow_and_update().clips.clone());
         }
         let micros = i64::try_from(start.elapsed().as_micros()).unwrap_or(i64::MAX);
-        while let Some(Due { track, codec, frame }) = playout.poll(micros) {
+        while let Some(Due { track, codec, group_frames, frame }) = playout.poll(micros) {
+            if let Some(frames) = group_frames {
+                publisher.announce_group(ids[track], frames);
+            }
             let codec = codec.map(|codec| format.tracks[track].declared(codec));
             let configured = codec.map_or(Ok(()), |codec| publisher.configure(ids[track], codec));
             let pushed =

@@ -274,6 +274,8 @@ async fn a_standing_fallback_starts_without_a_session_and_ends_when_it_is_turned
         (size, format.target_duration_s),
         (Some(Resolution { width: 64, height: 48 }), Some(2))
     );
+    let first_group = Arc::clone(&broadcast.tracks()[0].window()[0]);
+    assert_eq!(first_group.header().expected_frames, Some(30));
     assert_eq!(rig.node.context.sessions.count(), 0);
     assert_eq!(rig.node.send(OPERATOR, END, "").await.1["type"], "fallback-always");
     rig.node

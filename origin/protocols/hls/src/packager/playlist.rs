@@ -4,7 +4,7 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use headwater_media::{AdBreak, HoldBack};
+use headwater_media::{AdBreak, HoldBack, MediaTime};
 
 use super::ad_breaks::write_interstitials;
 use super::protection::{Keys, tags_for_shaka};
@@ -221,15 +221,21 @@ fn write_parts(out: &mut String, segment: &Segment) {
     }
 }
 
-/// Hints the next part, with the duration of a full part of the `newest` segment.
+/// Hints the next part, with the duration of a full part of the `newest` segment, or of what that is
+/// expected to have left.
 ///
 /// `DURATION` is not a standard attribute here; other clients must ignore it (RFC 8216bis, 6.3.1).
 /// Without it Shaka (5.3) assumes the `PART-TARGET` of another rendition, fails to recognize a
 /// segment's first part once it is listed, and appends it twice. Near the live edge, Chromium then
-/// skips to the next keyframe.
+/// skips to the next keyframe, or fails to decode.
 fn write_part_hint(out: &mut String, msn: u64, part: u64, newest: &Segment) {
     let config = &newest.init.config;
-    let duration = Seconds(config.parts.target(config.rate).micros());
+    let expected = newest.expected_frames.filter(|_| msn == newest.seq.0);
+    let frames_left = expected.and_then(|all| all.checked_sub(newest.frames()));
+    let ticks_left =
+        frames_left.map_or(u32::MAX, |left| left.saturating_mul(config.parts.frame_ticks));
+    let ticks = ticks_left.min(config.parts.target_ticks);
+    let duration = Seconds(MediaTime::new(ticks.into(), config.rate).micros());
     let uri = format_args!("URI=\"{msn}.{part}.m4s\"");
     line(out, format_args!("#EXT-X-PRELOAD-HINT:TYPE=PART,{uri},DURATION={duration}"));
 }

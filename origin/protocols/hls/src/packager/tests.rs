@@ -180,6 +180,18 @@ fn the_hint_is_the_next_part_of_the_group() {
 }
 
 #[test]
+fn the_hint_of_a_short_last_part_has_its_duration() {
+    let mut rig = Rig::video(Cadence::Steady(3_000, 1));
+    rig.expected_frames = Some(15);
+    rig.begin();
+    for _ in 0..12 {
+        rig.frame();
+    }
+    let hints = "#EXT-X-PRELOAD-HINT:TYPE=PART,URI=\"0.2.m4s\",DURATION=0.100000";
+    assert_eq!(lines(&text(&rig.now()), "#EXT-X-PRELOAD-HINT"), [hints]);
+}
+
+#[test]
 fn the_hint_has_the_duration_of_the_next_segments_first_part() {
     // Shaka recognizes a part that it has already appended if the durations differ by 2 ms at most.
     for (num, den) in CADENCES {

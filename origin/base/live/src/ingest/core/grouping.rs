@@ -446,6 +446,7 @@ impl StreamCore {
         let Some(session) = self.session.as_mut() else { return };
         let on_request = session.keyframes_on_request;
         session.leader = Some(n);
+        session.clock.set_leeway(0);
         if let Some(track) = session.tracks.get_mut(n) {
             track.forget_leader();
         }
@@ -487,7 +488,8 @@ impl StreamCore {
                 track.correct_cadence(output, passed, self.options.part_target);
             }
         }
-        let expected = track.lengths[1].filter(|_| track.lengths[0] == track.lengths[1]);
+        let usual = track.lengths[1].filter(|_| track.lengths[0] == track.lengths[1]);
+        let expected = track.announced_length.take().or(usual);
         let Some(rate) = track.rate() else { return };
         let at = MediaTime::new(frame.pts, rate).micros();
         let last = output.writer.track().newest().map(|group| group.seq());

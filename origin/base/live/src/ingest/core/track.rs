@@ -182,6 +182,8 @@ pub(super) struct SessionTrack {
     pub(super) group_dts: i64,
     /// Frames in the last two groups.
     pub(super) lengths: [Option<u32>; 2],
+    /// Frames in the next one, if the publisher knows.
+    pub(super) announced_length: Option<u32>,
     pub(super) last_keyframe: Option<WallTime>,
     /// Arrival of the last frame.
     pub(super) last_arrival: Option<WallTime>,
@@ -227,6 +229,7 @@ impl SessionTrack {
             begun: false,
             group_dts: 0,
             lengths: [None; 2],
+            announced_length: None,
             last_keyframe: None,
             last_arrival: None,
             last_payload: Bytes::new(),

@@ -1,6 +1,6 @@
 //! H.264 and audio that pause, drift or come late while the other track goes on.
 
-use headwater_media::HoldBack;
+use headwater_media::{GroupHeader, HoldBack};
 
 use super::sender::{SECOND, Sender, captured, real_h264, slice};
 use super::*;
@@ -313,6 +313,16 @@ fn the_tracks_of_a_buffer_are_cut_alike_also_if_audio_began_before_it() {
         assert_eq!(numbers("audio"), numbers("video"));
         assert_eq!(sender.rig.core.target.settled_s(), Some(2));
     }
+}
+
+#[test]
+fn a_first_frame_that_is_a_little_late_causes_no_step_of_the_dates() {
+    let mut sender = Sender::new(true);
+    sender.run_with(80_000, |conduct| conduct.is_stalled = true);
+    sender.run(12 * SECOND);
+    let zero = |header: &GroupHeader| header.wall.micros() - header.start.micros();
+    let zeros: Vec<_> = sender.video.played.iter().map(|played| zero(&played.header)).collect();
+    assert!(zeros.iter().all(|zero| zero.abs_diff(zeros[0]) < 1_000));
 }
 
 #[test]
