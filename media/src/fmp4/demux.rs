@@ -239,8 +239,10 @@ impl Reading {
 /// The parser for a sample entry, or why there is none.
 fn open(name: &[u8; 4], entry: &[u8], kind: MediaKind) -> Result<Opened, String> {
     let fixed = if kind == MediaKind::Video { VISUAL_ENTRY_BYTES } else { AUDIO_ENTRY_BYTES };
-    let record =
-        |name| entry.get(fixed..).and_then(|boxes| find(boxes, &[name])).unwrap_or_default();
+    let record = |name| {
+        let in_mp4 = entry.get(fixed..).and_then(|boxes| find(boxes, &[name]));
+        in_mp4.or_else(|| quicktime_record(entry, name)).unwrap_or_default()
+    };
     let frames = |parser, config| Ok((parser, config, TrackContent::Frames));
     let recoded = |format| Ok((Parser::Audio, None, TrackContent::Recoded(format)));
     let bad_header = |error: CodecError| format!("its header is unusable ({error})");
@@ -286,6 +288,17 @@ fn open(name: &[u8; 4], entry: &[u8], kind: MediaKind) -> Result<Opened, String>
         b"encv" | b"enca" => Err("it is protected by DRM".into()),
         _ => Err(format!("its codec, {}, is not supported", name.escape_ascii())),
     }
+}
+
+/// A box of a QuickTime sound description of version 1 or 2, which is longer and may wrap it.
+fn quicktime_record<'a>(entry: &'a [u8], name: &[u8; 4]) -> Option<&'a [u8]> {
+    let further = match entry.get(8..10)? {
+        [0, 1] => 16,
+        [0, 2] => 36,
+        _ => return None,
+    };
+    let boxes = entry.get(AUDIO_ENTRY_BYTES + further..)?;
+    find(boxes, &[b"wave", name]).or_else(|| find(boxes, &[name]))
 }
 
 /// The object type and the decoder's own configuration in an `esds` (ISO/IEC 14496-1 §7.2.6).
