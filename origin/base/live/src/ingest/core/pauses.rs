@@ -282,7 +282,10 @@ impl StreamCore {
             is_keyframe_due,
         };
         match &mut self.session.as_mut()?.tracks.get_mut(n)?.keeper {
-            Keeper::Video(keeper) => keeper.poll(&around),
+            Keeper::Video(keeper) => {
+                let stream = self.broadcast.name();
+                tracing::info_span!("pause", %stream).in_scope(|| keeper.poll(&around))
+            }
             Keeper::None | Keeper::Audio(_) => None,
         }
     }

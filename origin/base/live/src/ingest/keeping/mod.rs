@@ -2,6 +2,7 @@
 //! `core::pauses` carries the decisions out.
 
 mod audio;
+mod held;
 mod lateness;
 mod stills;
 mod video;

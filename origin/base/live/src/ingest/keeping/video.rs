@@ -10,6 +10,7 @@ use bytes::Bytes;
 use headwater_media::codec::h264;
 use headwater_media::{Codec, Frame, Group, Track, WallTime};
 
+use super::held::{Held, Relation};
 use super::stills::{Reencoded, Stills};
 use crate::ingest::core::MappedFrame;
 use crate::still::{NewStillEncoder, SourceFrame};
@@ -18,14 +19,13 @@ use crate::still::{NewStillEncoder, SourceFrame};
 const SECOND: i64 = 90_000;
 /// A longer step that was not filled while it lasted is left open: the track had stopped.
 const STEP_MAX: i64 = 5 * SECOND;
-/// With B-frames, an encoder gives the first frames after a pause the DTS of before it. A frame that is
-/// shown this much after its DTS is held until the pause is over.
-const EARLY_MIN: i64 = 3 * SECOND / 2;
-/// The B-frames that are left from before a pause are shown within this time.
-const REORDER_MAX: i64 = SECOND / 2;
+/// With B-frames, an encoder gives the first frames after a pause the DTS of before it. A frame is held if
+/// it is shown later than its DTS, and than all before it, by this many of the shortest pauses.
+const EARLY_PAUSES: i64 = 5;
+/// How much further than usual a keyframe's PTS may be from its DTS, for the time up to it to be filled.
+const KEYFRAME_EARLY_MAX: i64 = 3 * SECOND / 2;
 /// A PTS that is farther from its DTS is invalid.
 const SHOWN_LATER_MAX: i64 = 10 * SECOND;
-const HELD_FRAMES_MAX: usize = 64;
 /// Stills begin only once this much has been repeated since the last keyframe.
 const REPEATED_MIN: i64 = 3 * SECOND / 2;
 
@@ -73,8 +73,12 @@ pub(in crate::ingest) struct VideoKeeper {
     step_max: i64,
     /// The publisher's frames that wait for the repeats before them.
     pending: VecDeque<MappedFrame>,
-    /// While they wait for the end of a pause: where that began.
-    held_since: Option<i64>,
+    held: Held,
+    /// Up to which PTS to fill before the frames that were held last.
+    resumes_at: i64,
+    /// The track's last known duration of a frame, and its shortest pause.
+    frame_ticks: i64,
+    pause_ticks: i64,
     /// Up to which PTS to fill a pause that still lasts.
     fill_to: i64,
     /// The last frame was not the publisher's.
@@ -93,7 +97,7 @@ impl VideoKeeper {
     /// Takes a frame that simply follows the last one; false for any other.
     pub(in crate::ingest) fn passes(&mut self, frame: &MappedFrame) -> bool {
         let is_next = frame.dts - self.end.dts <= self.step_max && self.step_max > 0;
-        if !is_next || frame.pts - frame.dts > EARLY_MIN {
+        if !is_next || frame.pts - frame.dts > EARLY_PAUSES * self.step_max {
             return false;
         }
         self.note(frame);
@@ -114,42 +118,33 @@ impl VideoKeeper {
     /// Takes a frame that has not passed.
     pub(in crate::ingest) fn push(&mut self, frame: MappedFrame) {
         self.step_max = 0;
-        let (pts, dts) = (frame.pts, frame.dts);
-        self.pending.push_back(frame);
-        let (Some(since), Some(first)) = (self.held_since, self.pending.front()) else {
-            let was_in_time = self.end.pts > 0 && self.end.pts - self.end.dts < EARLY_MIN;
-            let is_early = pts - dts.max(self.end.pts) > EARLY_MIN;
-            self.held_since = (was_in_time && is_early).then_some(self.end.pts);
-            return;
-        };
-        let is_shown_in_between = (since + REORDER_MAX..first.pts - REORDER_MAX).contains(&pts);
-        if dts >= first.pts - EARLY_MIN {
-            self.release_held(dts);
-        } else if is_shown_in_between || self.pending.len() >= HELD_FRAMES_MAX {
-            // A low frame rate or a wrong timestamp, and no pause.
-            self.held_since = None;
+        match self.held.relation(&frame) {
+            Some(Relation::Before) => return self.held.push(frame),
+            Some(Relation::After) => self.release_held(),
+            Some(Relation::Contradicts) => self.pending.extend(self.held.take()),
+            None => {}
+        }
+        let earlier = self.pending.iter().map(|frame| frame.pts);
+        let ahead = frame.pts - earlier.fold(self.end.pts.max(frame.dts), i64::max);
+        if self.pause_ticks > 0 && ahead > EARLY_PAUSES * self.pause_ticks {
+            self.held.push(frame);
+        } else {
+            self.pending.push_back(frame);
         }
     }
 
-    /// Moves the held frames' DTS to the end of the pause, the last one's to `dts`.
-    fn release_held(&mut self, mut dts: i64) {
-        self.held_since = None;
-        for frame in self.pending.iter_mut().rev() {
-            frame.dts = frame.dts.max(dts);
-            dts -= SECOND / 60;
-        }
+    fn release_held(&mut self) {
+        let delay = self.end.pts - self.end.dts;
+        let frames = self.held.release(self.frame_ticks, self.pause_ticks, delay);
+        self.resumes_at = frames.first().map_or(0, |first| first.dts + delay);
+        self.pending.extend(frames);
     }
 
     /// Fills a pause that still lasts, up to this PTS.
     pub(in crate::ingest) fn fill_to(&mut self, pts: i64) {
         self.fill_to = pts;
-        let Some(first) = self.pending.front().filter(|_| self.held_since.is_some()) else {
-            return;
-        };
-        let earliest = first.pts - REORDER_MAX;
-        let after_pause = self.pending.iter().map(|frame| frame.pts).filter(|pts| *pts >= earliest);
-        if let Some(resumed) = after_pause.min().filter(|_| pts >= earliest) {
-            self.release_held(resumed);
+        if self.held.start(self.frame_ticks, self.pause_ticks).is_some_and(|start| start <= pts) {
+            self.release_held();
         }
     }
 
@@ -207,7 +202,7 @@ impl VideoKeeper {
             if let Some(encoded) = self.encoded.take() {
                 return Some(self.take_encoded(encoded, around));
             }
-            let Some(frame) = self.pending.pop_front_if(|_| self.held_since.is_none()) else {
+            let Some(frame) = self.pending.pop_front() else {
                 self.settle(around);
                 return None;
             };
@@ -221,8 +216,8 @@ impl VideoKeeper {
     fn settle(&mut self, around: &Surroundings<'_>) {
         let has_caught_up = self.end.dts > self.floor.pts + around.frame_ticks;
         let is_off = self.stills.is_off();
-        let is_regular =
-            self.pending.is_empty() && self.repeat.is_none() && is_off && has_caught_up;
+        let is_regular = self.held.is_empty() && self.repeat.is_none() && is_off && has_caught_up;
+        (self.frame_ticks, self.pause_ticks) = (around.frame_ticks, around.pause_ticks);
         self.step_max = if is_regular { around.pause_ticks } else { 0 };
         self.fill_to = 0;
     }
@@ -269,6 +264,7 @@ impl VideoKeeper {
             self.floor.pts += step;
             frame.pts = self.floor.pts;
         }
+        self.floor.dts = self.floor.dts.max(self.end.dts);
         if frame.dts < self.floor.dts + step {
             self.floor.dts += step;
             frame.dts = self.floor.dts;
@@ -306,20 +302,20 @@ impl VideoKeeper {
             Some(Reencoded::Still(..)) => return None,
             None => {}
         }
-        let Some(next) = self.pending.front().filter(|_| self.held_since.is_none()) else {
+        let Some(next) = self.pending.front() else {
             return Some(self.fill_to);
         };
         let delay = self.end.pts - self.end.dts;
         if next.keyframe {
             // At a low frame rate, an encoder's delay of two frames is seconds.
-            return Some(next.pts.min(next.dts + delay + EARLY_MIN));
+            return Some(next.pts.min(next.dts + delay + KEYFRAME_EARLY_MAX));
         }
         // Its predecessors may still be in the encoder.
         let is_reencoded = self.stills.is_on_air() && self.stills.has_encoder();
         // B-frames that follow it are shown before it, but not before its DTS.
         let is_in_order = next.pts - next.dts == delay;
         let shown = if is_in_order { next.pts } else { next.dts };
-        (!is_reencoded).then_some(shown)
+        (!is_reencoded).then_some(shown.max(self.resumes_at))
     }
 
     fn start_stills(&mut self, around: &Surroundings<'_>) {

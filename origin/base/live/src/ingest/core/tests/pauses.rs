@@ -182,8 +182,30 @@ fn an_encoder_with_b_frames_that_falls_to_one_frame_a_second_stays_in_time() {
     for (dts, pts) in decoded.zip(shown) {
         send_reordered(&mut sender, dts, pts, pts % 60 == 0);
     }
+    sender.run(3 * SECOND);
     assert_eq!(sender.video.offsets().count(), 165);
     assert!(sender.lip_sync_error(0) < 45_000, "{}", sender.lip_sync_error(0));
+}
+
+#[test]
+fn b_frames_at_one_frame_a_second_go_on_together_and_leave_no_hole() {
+    let mut sender = begun(true);
+    // In seconds, and in decode order. The last is followed by regular frames.
+    let shown = [6, 10, 8, 7, 9, 12, 11, 13, 14, 18, 16, 15, 17].map(|second| second * 30);
+    let decoded = [151, 152].into_iter().chain((6..).map(|second| second * 30));
+    let regular = (541..600).map(|frame| (frame - 2, frame));
+    for (dts, pts) in decoded.zip(shown).chain(regular) {
+        send_reordered(&mut sender, dts, pts, false);
+        assert!(sender.audio.end() - sender.video.end() < 1_500_000, "at {dts}");
+    }
+    let mut played: Vec<_> = sender.video.played.iter().collect();
+    assert!(played.iter().all(|it| it.frame.dts.ticks() <= it.frame.pts.ticks()));
+    played.sort_by_key(|it| it.at);
+    assert!(played.windows(2).all(|pair| (1..200_000).contains(&(pair[1].at - pair[0].at))));
+    let captures: Vec<_> = played.iter().filter_map(|it| captured(&it.frame)).collect();
+    assert!(captures.is_sorted() && captures.len() == 151 + 13 + 59);
+    assert_eq!(sender.video.holes, 0);
+    assert!(sender.lip_sync_error(18 * SECOND) < 45_000);
 }
 
 #[test]
