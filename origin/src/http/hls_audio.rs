@@ -30,7 +30,7 @@ impl Demand for HlsAudio {
     }
 
     fn is_audio_provisional(&self, stream: &StreamName) -> bool {
-        self.streams.awaits_first_publisher(stream)
+        self.streams.may_change_codec(stream)
     }
 
     fn start(&self, stream: &StreamName) -> std::time::Duration {

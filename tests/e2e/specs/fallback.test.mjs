@@ -25,7 +25,8 @@ const TONE_HERTZ = 1000;
 const fixture = {};
 const folder = scratchFolder();
 const image = `${folder}/back-soon.png`;
-const movie = `${folder}/loop.mp4`;
+/** As phones and editors save it. */
+const movie = `${folder}/loop.mov`;
 const events = [];
 
 /** Both files are magenta all over, which the test pattern is not. */
@@ -322,9 +323,10 @@ test('a movie plays before the show, moves at a drain and outlives its origin; o
   assert.deepEqual(runs, ['publisher', 'fallback', 'publisher']);
 });
 
-test('players that wait for the show go on with a first publisher that has Opus, or no audio', async (t) => {
+test('players go on with a first or a later publisher that has Opus, or no audio', async (t) => {
   const encoders = {
     'hall/opus': (at, stream) => publishWhip('first-opus', at, stream, SMALL),
+    'hall/later': (at, stream) => publishWhip('later-opus', at, stream, SMALL),
     'hall/mute': (at, stream) => publishRtmp('first-mute', at, stream, { ...SMALL, more: ['-an'] }),
   };
   const entry = `{streams=${JSON.stringify(Object.keys(encoders))},from="${image}",duration="always"}`;
@@ -333,20 +335,28 @@ test('players that wait for the show go on with a first publisher that has Opus,
   const relay = await startNode('first-relay', { join: origin, relay: true });
   t.after(() => relay.kill());
   for (const [stream, publish] of Object.entries(encoders)) {
-    await origin.live(stream);
-    const playlistFaults = watchPlaylists([origin, relay], stream);
-    t.after(playlistFaults);
+    const earlier = stream === 'hall/later' && publishRtmp('earlier-aac', origin, stream, SMALL);
+    t.after(() => earlier && earlier.kill());
+    await until(`${stream} is fed`, async () => (await origin.live(stream)).fallback === !earlier);
+    await sleep(earlier ? 2000 : 0);
+    // hls.js makes the relay's first request.
     const screens = [
       await openHlsJs(t, relay, stream),
       await openLibrary(t, origin, stream, 'http'),
       await openLibrary(t, relay, stream, 'webrtc'),
     ];
+    const playlistFaults = watchPlaylists([origin, relay], stream);
+    t.after(playlistFaults);
+    if (earlier) {
+      await allShow(screens, 'publisher', Date.now());
+      await earlier.kill();
+    }
     await allShow(screens, 'fallback', Date.now());
     const encoder = publish(origin, stream);
     t.after(() => encoder.kill());
     await allShow(screens, 'publisher', Date.now());
     await allShow(screens, 'publisher', Date.now() + 6000);
-    if (stream === 'hall/opus') await waitForAudio(screens[2].page, 'whep');
+    if (stream !== 'hall/mute') await waitForAudio(screens[2].page, 'whep');
     await encoder.stop();
     await allShow(screens, 'fallback', Date.now() + 3000);
     await assertPlayedOn(...screens);

@@ -43,11 +43,6 @@ pub fn is_fallback(id: SessionId) -> bool {
     FallbackSession::of(id).is_some()
 }
 
-/// Whether a session is the fallback's of a stream that has had no publisher.
-pub(crate) fn is_before_first_publisher(id: SessionId) -> bool {
-    FallbackSession::of(id).is_some_and(|session| session.publisher_left.is_none())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

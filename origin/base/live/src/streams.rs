@@ -160,6 +160,7 @@ struct Shared {
     /// Incremented when a stream is added or removed.
     changes: watch::Sender<u64>,
     on_cue: OnceLock<CueObserver>,
+    has_fallback: OnceLock<fallback::HasFallback>,
     redundancy: OnceLock<Arc<dyn Redundancy>>,
     on_demand: OnceLock<DemandObserver>,
     event_settings: SharedEventSettings,
@@ -191,6 +192,7 @@ impl Streams {
             draining: AtomicBool::new(false),
             changes: watch::channel(0).0,
             on_cue: OnceLock::new(),
+            has_fallback: OnceLock::new(),
             redundancy: OnceLock::new(),
             on_demand: OnceLock::new(),
             event_settings: Arc::default(),
@@ -295,9 +297,11 @@ impl Streams {
     /// The transcoded tracks of a broadcast, if it is published on this node.
     #[must_use]
     pub fn transcoded_tracks(&self, broadcast: &Broadcast) -> Option<TranscodedTracks> {
-        self.shared.table.read(broadcast.name(), |stream| {
+        let tracks = self.shared.table.read(broadcast.name(), |stream| {
             stream.broadcast.is(broadcast).then(|| stream.transcoded.clone())
-        })?
+        })??;
+        tracks.expect_other_codec(self.may_change_codec(broadcast.name()));
+        Some(tracks)
     }
 
     /// Tracks that a previous owner transcoded and that this node should resume.

@@ -14,6 +14,10 @@ pub const METRICS: &[(&str, &str)] = &[
         "headwater_dormant_sources_wanted_bytes",
         "What unused sources would hold if none slept for lack of memory.",
     ),
+    (
+        "headwater_fallback_files_unreadable",
+        "Files of fallbacks that this origin cannot read or use.",
+    ),
     ("headwater_fallback_bytes", "Memory that the files of fallbacks and their encodings take."),
     ("headwater_fallback_starts_total", "Times that a fallback began to feed a stream here."),
     ("headwater_fallbacks", "Streams that this node feeds with their fallback."),

@@ -17,7 +17,7 @@ use super::published::Published;
 use super::table::Stream;
 use super::transcoded::{TRANSCODED_TRACKS, TranscodedTracks};
 use super::{Policy, PublishError, Shared, Streams};
-use crate::fallback::{is_before_first_publisher, is_fallback};
+use crate::fallback::is_fallback;
 use crate::ingest::{EndReason, Publisher, PublisherControl, StreamCore, first_group_for_unknown};
 use crate::ownership::{ClaimError, Granted, InheritedTiming, OwnerUpdate, PublishRequest};
 use crate::sessions::{SessionHandle, SessionRef};
@@ -235,7 +235,6 @@ impl Streams {
         stream.settle(None);
         stream.core.lock().begin_as(session.id, now, grant, was_standby);
         stream.transcoded.begin(epoch);
-        stream.transcoded.await_first_publisher(is_before_first_publisher(session.id));
         let (weak, owned_name) = (Arc::downgrade(shared), name.clone());
         let on_leave = Box::new(move || publisher_left(&weak, &owned_name, epoch));
         let (core, detector) = (Arc::clone(&stream.core), Arc::clone(&shared.pause_detector));

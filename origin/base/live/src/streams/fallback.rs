@@ -9,13 +9,15 @@ use tokio_util::sync::CancellationToken;
 
 use super::published::Published;
 use super::{PublishError, Streams};
-use crate::fallback::{is_before_first_publisher, is_fallback};
+use crate::fallback::is_fallback;
 use crate::ingest::{EndReason, Publisher, PublisherControl, StreamCore, Takeover};
 use crate::ownership::PublishRequest;
 use crate::sessions::SessionRef;
 
 /// A publisher that comes during a fallback is expected to make keyframes this far apart, at least.
 const USUAL_KEYFRAME_INTERVAL: Duration = Duration::from_secs(2);
+
+pub(super) type HasFallback = Box<dyn Fn(&StreamName) -> bool + Send + Sync>;
 
 impl Published {
     pub(super) fn is_on_fallback(&self) -> bool {
@@ -32,13 +34,18 @@ impl Streams {
         is_here == Some(true) || self.publisher_elsewhere(name).is_some_and(is_fallback)
     }
 
-    /// Whether a fallback feeds a stream that has had no publisher, at any node.
+    /// Sets what tells whether a stream has a fallback. Only the first call has an effect.
+    pub fn know_fallbacks(
+        &self,
+        has_fallback: impl Fn(&StreamName) -> bool + Send + Sync + 'static,
+    ) {
+        self.shared.has_fallback.get_or_init(|| Box::new(has_fallback));
+    }
+
+    /// Whether a stream's players are to outlast its publisher, whose successor may have another codec.
     #[must_use]
-    pub fn awaits_first_publisher(&self, name: &StreamName) -> bool {
-        let here = self.shared.table.read(name, |stream| stream.core.lock().publisher());
-        here.flatten()
-            .or_else(|| self.publisher_elsewhere(name))
-            .is_some_and(is_before_first_publisher)
+    pub fn may_change_codec(&self, name: &StreamName) -> bool {
+        self.is_on_fallback(name) || self.shared.has_fallback.get().is_some_and(|has| has(name))
     }
 
     /// Claims a stream without a publisher for a fallback, which is in no list of sessions.

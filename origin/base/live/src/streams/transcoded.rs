@@ -42,8 +42,8 @@ struct State {
     is_halted: bool,
     /// The broadcast has ended or moved to another node.
     is_closed: bool,
-    /// A fallback is on before the first publisher, whose codec is not known.
-    awaits_first_publisher: bool,
+    /// The next publisher may have another codec.
+    expects_other_codec: bool,
 }
 
 struct Output {
@@ -101,19 +101,19 @@ impl TranscodedTracks {
         state.is_halted = false;
     }
 
-    /// Says whether the session that has begun is a fallback before the first publisher.
+    /// Says whether players are to go on with a publisher that has another codec.
     #[doc(hidden)]
-    pub fn await_first_publisher(&self, awaits: bool) {
-        self.shared.state.lock().awaits_first_publisher = awaits;
+    pub fn expect_other_codec(&self, expects: bool) {
+        self.shared.state.lock().expects_other_codec = expects;
     }
 
-    /// Whether players need the track `name` even if the source has its codec: the source's is about to
+    /// Whether players need the track `name` even if the source has its codec: the source's may
     /// change, or they have had the track from the previous owner.
     #[must_use]
     pub fn needs_copy(&self, name: &TrackName) -> bool {
         let state = self.shared.state.lock();
         let is_inherited = |output: &Output| output.is_pending && output.name == *name;
-        state.awaits_first_publisher || state.tracks.iter().any(is_inherited)
+        state.expects_other_codec || state.tracks.iter().any(is_inherited)
     }
 
     /// The publisher has stopped: groups before `next` accept no more frames. Open groups stay open

@@ -54,8 +54,8 @@ async fn end(fallbacks: Arc<Fallbacks>, call: Call) -> Result<NoContent, Problem
         return Ok(NoContent);
     }
     if answer == [Ending::Standing as u8] {
-        let detail = "its [[fallback]] names this stream and has `duration = \"always\"`, so it \
-                      would start again: turn that off, or give it a duration";
+        let detail = "its fallback names this stream and has the duration \"always\", so it would \
+                      start again: set `enabled` to false in that entry, or give it a duration";
         return Err(Problem::new(StatusCode::CONFLICT, "fallback-always", "Always on", detail));
     }
     let detail = "the stream does not show a fallback now";

@@ -6,6 +6,7 @@
 mod api;
 pub(crate) mod config;
 mod format;
+mod lacking;
 mod library;
 mod loader;
 mod playout;
@@ -50,6 +51,12 @@ pub struct Fallbacks {
 
 impl Fallbacks {
     pub fn new(context: &Arc<Context>) -> Arc<Self> {
+        let (views, reloads) = (context.cluster.view(), context.reloads.clone());
+        // A relay may lack the section, but sees the format that the owner stores.
+        context.streams.know_fallbacks(move |stream| {
+            Fallback::of(&reloads.borrow(), stream).is_some()
+                || format::FORMATS.get(&views.borrow(), stream).is_ok_and(|it| it.is_some())
+        });
         let library = Library::new(context.reloads.clone());
         Arc::new(Self { context: Arc::clone(context), library, problems: Mutex::default() })
     }
@@ -100,7 +107,10 @@ impl Capability for Fallbacks {
 
     async fn run(self: Arc<Self>) {
         if self.context.cluster.role() == Role::Origin {
-            tokio::join!(Supervisor::new(Arc::clone(&self)).run(), sharing::run(&self.context));
+            tokio::join!(
+                Supervisor::new(Arc::clone(&self)).run(),
+                sharing::run(&self.context, &self.library)
+            );
         }
     }
 
@@ -127,9 +137,7 @@ impl Capability for Fallbacks {
 
     fn warnings(&self, stream: &StreamName) -> Vec<String> {
         let config = self.context.config();
-        if Fallback::of(&config, stream).is_none() {
-            return Vec::new();
-        }
+        let Some((_, location)) = Fallback::of(&config, stream) else { return Vec::new() };
         let problem = self.problems.lock().get(stream).map(|why| format!("the fallback: {why}"));
         let older = self.older_origin().map(|origin| {
             format!(
@@ -141,6 +149,10 @@ impl Capability for Fallbacks {
              its video, and set its keyframe interval to 2 s"
                 .to_owned()
         });
-        [problem, older, waiting].into_iter().flatten().collect()
+        let lacking = other_origins(&self.context.cluster).into_iter().filter_map(|origin| {
+            let cause = lacking::cause(&self.context, origin.id, location)?;
+            Some(format!("the origin {} could not show the fallback: {cause}", origin.name))
+        });
+        [problem, older, waiting].into_iter().flatten().chain(lacking).collect()
     }
 }

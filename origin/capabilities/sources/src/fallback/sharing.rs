@@ -1,6 +1,7 @@
 //! Stores the formats of the streams that this origin owns, and removes those of streams that have ended.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use headwater_context::Context;
@@ -8,6 +9,8 @@ use headwater_media::{StreamName, tick};
 
 use super::config::Fallback;
 use super::format::{FORMATS, StreamFormat};
+use super::lacking;
+use super::library::Library;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// A changed format is stored once it has lasted this many intervals. A browser changes its size
@@ -15,7 +18,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const STEADY_INTERVALS: u32 = 5;
 
 /// Runs until it is dropped.
-pub(super) async fn run(context: &Context) {
+pub(super) async fn run(context: &Context, library: &Arc<Library>) {
     let (mut reloads, mut seen) = (context.reloads.clone(), HashMap::new());
     loop {
         let is_used = !reloads.borrow_and_update().list::<Fallback>().is_empty();
@@ -26,6 +29,7 @@ pub(super) async fn run(context: &Context) {
                 break;
             }
         }
+        lacking::share(context, library).await;
         if is_used {
             tick::next(INTERVAL).await;
         } else if reloads.changed().await.is_err() {

@@ -290,6 +290,10 @@ async fn an_origin_that_lacks_the_file_says_so_in_the_streams_warnings() {
     rig.node.serve(rig.fallbacks.clone());
     let warning = until(|| rig.fallbacks.warnings(&rig.stream).pop()).await;
     assert!(warning.starts_with("the fallback: the file cannot be read"), "{warning}");
+    let (context, config) = (&rig.node.context, rig.node.context.config());
+    let location = Fallback::of(&config, &rig.stream).unwrap().1;
+    let shared = until(|| lacking::cause(context, context.cluster.node(), location)).await;
+    assert!(warning.ends_with(&shared), "the other origins are told {shared}");
 }
 
 #[tokio::test]
@@ -310,5 +314,5 @@ async fn a_standing_fallback_begins_anew_with_other_audio() {
         until(|| codecs().filter(|codecs| codecs == wanted)).await;
     }
     assert_eq!(rig.fallbacks.warnings(&rig.stream), [""; 0]);
-    assert!(rig.node.context.streams.awaits_first_publisher(&rig.stream));
+    assert!(rig.node.context.streams.may_change_codec(&rig.stream));
 }

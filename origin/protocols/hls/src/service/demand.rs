@@ -40,7 +40,7 @@ pub trait Demand: Send + Sync {
     /// this one in its multivariant playlist.
     fn prolong(&self, stream: &StreamName, codec: AudioCodec);
 
-    /// Whether the audio is only a stand-in, whose codec may change when the publisher comes. Players
+    /// Whether the audio's codec may change with the publisher, in a stream that goes on. Players
     /// are then given the transcoded tracks, which keep theirs.
     fn is_audio_provisional(&self, _stream: &StreamName) -> bool {
         false

@@ -421,10 +421,13 @@ impl HlsService {
         let (mut wanted, on_demand) = ask();
         let segments = if on_demand.is_zero() { 1 } else { segments_to_start(headers) };
         let patience = self.options.ready_timeout + wake_time(stream, on_demand, segments);
-        let is_provisional = self.demand.is_audio_provisional(stream.broadcast().name());
+        // A stream that is pulled for this request has no tracks yet, and its owner is not known.
+        let mut is_provisional = false;
         let waited = wait_until(&self.waiting, vec![stream.changes()], |changes| {
             // The wait may last longer than a source or a transcode runs without viewers.
-            if !on_demand.is_zero() {
+            let was_provisional = is_provisional;
+            is_provisional = self.demand.is_audio_provisional(stream.broadcast().name());
+            if !on_demand.is_zero() || is_provisional && (wanted.is_empty() || !was_provisional) {
                 (wanted, _) = ask();
             }
             let list = stream.list();

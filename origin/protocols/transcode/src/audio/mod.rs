@@ -118,6 +118,11 @@ fn has_codec(track: &Track, target: AudioTarget) -> bool {
     track.config().is_some_and(|config| target.is(&config.codec))
 }
 
+/// The bridges that take CPU. The others copy.
+fn converting(running: &Running) -> usize {
+    running.iter().filter(|((_, target, _), lease)| !has_codec(&lease.source, *target)).count()
+}
+
 impl AudioBridges {
     /// Creates a set with no running bridges.
     #[must_use]
@@ -153,7 +158,7 @@ impl AudioBridges {
         let key = (broadcast.name().clone(), target, TrackName::audio());
         let running = self.shared.running.lock();
         let others_wait = self.shared.full.load(Ordering::Relaxed)
-            && running.len() >= self.shared.options.bridges_max;
+            && converting(&running) >= self.shared.options.bridges_max;
         if let Some(lease) = running.get(&key).filter(|_| !others_wait) {
             lease.last_wanted.store(self.shared.clock.now().micros(), Ordering::Relaxed);
         }
@@ -226,11 +231,11 @@ impl AudioBridges {
         if is_needless || !AudioTarget::can_read(&codec) {
             return None;
         }
-        if running.len() >= self.shared.options.bridges_max {
+        if !target.is(&codec) && converting(running) >= self.shared.options.bridges_max {
             metrics::counter!("headwater_audio_bridges_refused_total").increment(1);
             // Log once: callers retry constantly.
             if !self.shared.full.swap(true, Ordering::Relaxed) {
-                tracing::warn!(stream = %broadcast.name(), limit = running.len(),
+                tracing::warn!(stream = %broadcast.name(), limit = self.shared.options.bridges_max,
                     "no audio bridge: `[limits] audio_bridges` is reached, and some viewers get no audio");
             }
             return None;

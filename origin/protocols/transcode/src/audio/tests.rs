@@ -263,12 +263,13 @@ async fn no_bridge_starts_for_the_source_codec() {
 }
 
 #[tokio::test]
-async fn before_the_first_publisher_a_bridge_copies_and_then_converts_its_other_codec() {
+async fn a_bridge_copies_until_a_publisher_has_another_codec_and_is_not_limited() {
     let mut show = source(AudioTarget::Aac, 4);
     show.write(0..0);
     let owned = published(&show);
-    owned(&show.broadcast).unwrap().await_first_publisher(true);
-    let bridges = AudioBridges::new(Clock::start(), AudioOptions::default(), owned);
+    owned(&show.broadcast).unwrap().expect_other_codec(true);
+    let options = AudioOptions { bridges_max: 0, ..AudioOptions::default() };
+    let bridges = AudioBridges::new(Clock::start(), options, owned);
     let _listening = bridges.listen(&show.broadcast, AudioTarget::Aac).unwrap();
 
     let opus = source(AudioTarget::Opus, 2);

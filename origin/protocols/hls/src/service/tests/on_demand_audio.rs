@@ -76,7 +76,14 @@ async fn audio_that_stands_in_is_listed_under_the_name_that_keeps_its_codec() {
     let without_copy = server.get("/hls/a/index.m3u8").await;
     assert!(without_copy.text().contains("-/audio/"), "a node that cannot copy lists the source");
 
+    // As at a node that pulls the stream for this request.
+    let demand = FakeDemand { is_audio_provisional: true, ..FakeDemand::default() };
+    let server = Server::with(HlsOptions::default(), Arc::new(demand));
     let waiting = server.begin("/hls/a/index.m3u8").await;
+    let mut audio = Rig::on(&server.broadcast, "audio", aac());
+    audio.group_of_seconds(2);
+    audio.group_of_seconds(1);
+    server.settle().await;
     assert!(!waiting.is_finished());
     let mut copy = Rig::on(&server.broadcast, "audio-aac", aac());
     copy.group_of_seconds(2);
