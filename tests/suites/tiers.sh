@@ -41,7 +41,7 @@ setup_gate() {
   need_apt valgrind=valgrind faketime=faketime openssl=openssl && setup_specs "${GATE_SPECS[@]}"
 }
 
-describe all '' '45 min' 'The gate, and then the second tier: faults, measurements, the matrix and the other pages.'
+describe all '' '55 min' 'The gate, and then the second tier: faults, measurements, the matrix and the other pages.'
 run_all() {
   local specs
   mapfile -t specs < <(list_second_tier_specs)

@@ -66,3 +66,12 @@ export function breaksIn(frames, sent, what) {
   assert.ok(frames.length > 0 && !numbers.includes(-1), `${what} has frames that were not sent: ${numbers}`);
   return numbers.filter((number, at) => at > 0 && number !== (numbers[at - 1] + 1) % sent.length).length;
 }
+
+/** Takes out the repeats and stills with which the node has filled pauses, and counts those pauses. */
+export function withoutFillers(frames, sent) {
+  const isFiller = (at) => at >= 0 && (!sent.includes(frames[at]) || frames[at] === frames[at - 1]);
+  return {
+    frames: frames.filter((_, at) => !isFiller(at)),
+    pauses: frames.filter((_, at) => isFiller(at) && !isFiller(at - 1)).length,
+  };
+}

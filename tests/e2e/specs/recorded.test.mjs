@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { after, before, test } from 'node:test';
 import { publishPattern, useFixture } from '../lib/fixture.mjs';
-import { assertTone, frameChecksums, tracksOf } from '../lib/frames.mjs';
+import { assertTone, frameChecksums, tracksOf, withoutFillers } from '../lib/frames.mjs';
 import { ports } from '../lib/node.mjs';
 import { openPlayer, servePlayers } from '../lib/players.mjs';
 import { Program } from '../lib/processes.mjs';
@@ -65,10 +65,11 @@ async function play(t, player, path) {
 }
 
 test('a recording has both languages while its video pauses, plays through that, and seeks as a file', async (t) => {
-  const file = `${folder}/talk.ts`;
+  // From MPEG-TS, ffmpeg would send the last two frames before the pause only after it.
+  const file = `${folder}/talk.mkv`;
   ffmpeg(`-f lavfi -i testsrc2=s=320x180:r=25:d=12 -f lavfi -i sine=440:d=12 -f lavfi -i sine=880:d=12 -map 0 -map 1 -map 2
     -vf select=not(between(t\\,2.5\\,8.99)) -fps_mode passthrough -c:v libx264 -preset ultrafast -force_key_frames 1,2,9,10,11
-    -c:a aac -metadata:s:a:0 language=eng -metadata:s:a:1 language=deu ${file}`);
+    -c:a aac -metadata:s:a:0 language=eng -metadata:s:a:1 language=deu -max_interleave_delta 0 ${file}`);
   publish('live/talk', `-i ${file} -map 0 -c copy -max_interleave_delta 100000 -pes_payload_size 0`);
 
   // While it grows, a player gets one length of it.
@@ -88,7 +89,8 @@ test('a recording has both languages while its video pauses, plays through that,
   fs.writeFileSync(`${folder}/talk.mp4`, Buffer.from(await stale.arrayBuffer()));
 
   const sent = await frameChecksums(`-i ${file}`);
-  assert.deepEqual(await frameChecksums(`-i ${folder}/talk.mp4 -frames:v ${sent.length - 5}`), sent.slice(0, -5));
+  const { frames, pauses } = withoutFillers(await frameChecksums(`-i ${folder}/talk.mp4`), sent);
+  assert.deepEqual([frames.slice(0, sent.length - 5), pauses], [sent.slice(0, -5), 1]);
   const [, ...audio] = await tracksOf(`${folder}/talk.mp4`);
   assert.deepEqual(
     audio.map(({ tags, nb_frames: count }) => [tags.language, count > 500]),

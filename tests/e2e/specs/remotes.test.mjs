@@ -7,7 +7,7 @@ import http from 'node:http';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { publishRtmp } from '../lib/encoders.mjs';
-import { assertTone, breaksIn, frameChecksums, toneOf, tracksOf } from '../lib/frames.mjs';
+import { assertTone, breaksIn, frameChecksums, toneOf, tracksOf, withoutFillers } from '../lib/frames.mjs';
 import { ports, startNode } from '../lib/node.mjs';
 import { Program } from '../lib/processes.mjs';
 import { download, ffmpeg, scratchFolder, serve } from '../lib/services.mjs';
@@ -222,10 +222,11 @@ test('an HLS source that has just begun or is late once has no pause, and one th
   const pauses = {};
   for (const name of Object.keys(schedules)) {
     const file = await recorded(node, name, 17_000);
-    assert.equal(breaksIn(await frameChecksums(`-i ${file}`), fixture.sent, name), 0);
+    const played = withoutFillers(await frameChecksums(`-i ${file}`), fixture.sent);
+    assert.equal(breaksIn(played.frames, fixture.sent, name), 0);
+    pauses[name] = played.pauses;
     const playlist = String(await download(`${node.url}/hls/${name}/-/video/index.m3u8`));
-    const earlier = Number(/DISCONTINUITY-SEQUENCE:(\d+)/.exec(playlist)[1]);
-    pauses[name] = earlier + [...playlist.matchAll(/DISCONTINUITY$/gm)].length;
+    assert.doesNotMatch(playlist, /DISCONTINUITY(-SEQUENCE:[1-9]|$)/m, `${name} has its pause filled`);
   }
   assert.deepEqual(pauses, { begun: 0, stalls: 1, hiccup: 0, slow: 1 });
 });
