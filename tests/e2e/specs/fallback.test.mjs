@@ -407,6 +407,51 @@ test('a source and a backup encoder go first, an SRT target stays connected, and
   await until('the stream has ended', async () => (await fetch(`${node.url}/api/v1/streams/${show}`)).status === 404);
 });
 
+test('a restream that begins with the fallback has room for the keyframes of the publisher', async (t) => {
+  const stream = 'hall/main';
+  const other = await startNode('restream-target');
+  t.after(() => other.kill());
+  const env = {
+    HEADWATER_FALLBACK: `[{streams="${stream}",from="${image}",duration="always"}]`,
+    HEADWATER_PUSH: `[{streams="${stream}",to="rtmp://127.0.0.1:${other.ports.rtmp}/live/copy"}]`,
+  };
+  const node = await startNode('restream-origin', { env });
+  t.after(() => node.kill());
+  await other.live('live/copy');
+  const playlistFaults = watchPlaylists([other], 'live/copy');
+  t.after(playlistFaults);
+  const playlist = () => downloadText(`${other.url}/hls/live/copy/-/video/index.m3u8`);
+  await until('the target has two segments', async () => (await playlist()).split('#EXTINF').length > 2);
+
+  const encoder = publishRtmp('restream-encoder', node, stream, { size: '320x180', gop: 60 });
+  t.after(() => encoder.kill());
+  await until('the publisher is on', async () => !(await node.live(stream)).fallback);
+  await sleep(5000);
+  assert.match(await playlist(), /#EXT-X-TARGETDURATION:2\n/);
+  assert.deepEqual((await other.live('live/copy')).warnings, []);
+  assert.deepEqual(await playlistFaults(), []);
+});
+
+test('an origin that no longer finds the file is named at the others, until it has the file again', async (t) => {
+  const stream = 'hall/main';
+  const [first, second, third] = await startOrigins(t, 'lacking');
+  const file = `${folder}/moved.png`;
+  fs.copyFileSync(image, file);
+  const entry = { streams: [stream], from: file, duration: 'always' };
+  assert.equal((await send(first, 'PUT', '/api/v1/settings/fallback/hall', entry)).status, 201);
+  const owner = await ownerAmong([first, second, third], stream, true);
+  const lacking = owner === third ? second : third;
+  const warnings = async () => (await owner.live(stream)).warnings;
+  await lacking.program.kill();
+  fs.rmSync(file);
+  await lacking.restart();
+  const warning = await until('the owner warns', async () => (await warnings())[0]);
+  assert.match(warning, new RegExp(`^the origin ${lacking.name} could not show the fallback: .*No such file`));
+  assert.match(await downloadText(`${lacking.url}/metrics`), /^headwater_fallback_files_unreadable 1$/m);
+  fs.copyFileSync(image, file);
+  await until('the warning has gone', async () => (await warnings()).length === 0);
+});
+
 test('the console sets a fallback, shows it and ends it; a file that cannot be used is refused', async (t) => {
   const stream = 'live/talk';
   const node = await startNode('fallback-console');

@@ -14,9 +14,6 @@ use crate::ingest::{EndReason, Publisher, PublisherControl, StreamCore, Takeover
 use crate::ownership::PublishRequest;
 use crate::sessions::SessionRef;
 
-/// A publisher that comes during a fallback is expected to make keyframes this far apart, at least.
-const USUAL_KEYFRAME_INTERVAL: Duration = Duration::from_secs(2);
-
 pub(super) type HasFallback = Box<dyn Fn(&StreamName) -> bool + Send + Sync>;
 
 impl Published {
@@ -49,7 +46,7 @@ impl Streams {
     }
 
     /// Claims a stream without a publisher for a fallback, which is in no list of sessions.
-    /// `target_duration_s` is that of the stream, if it had one.
+    /// `target_duration_s` applies unless the stream has one here.
     ///
     /// # Errors
     /// As [`Self::publish`]. It replaces no publisher, however long that has been silent.
@@ -57,15 +54,14 @@ impl Streams {
         &self,
         name: &StreamName,
         id: SessionId,
-        target_duration_s: Option<u32>,
+        target_duration_s: u32,
     ) -> Result<Publisher, PublishError> {
         self.check_accepting()?;
         let request = self.request_for(name, id, false);
         let request = PublishRequest { takeover: false, takeover_after: Duration::MAX, ..request };
         let session = SessionRef { id, protocol: "fallback", kicked: CancellationToken::new() };
         let publisher = self.claim_and_start(request, &session, true).await?;
-        let usual = self.shared.options.ingest.keyframe_interval.max(USUAL_KEYFRAME_INTERVAL);
-        let target = target_duration_s.map_or(usual, |seconds| Duration::from_secs(seconds.into()));
+        let target = Duration::from_secs(target_duration_s.into());
         publisher.core().lock().settle_target_duration(target);
         Ok(publisher)
     }

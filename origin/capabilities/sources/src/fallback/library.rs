@@ -27,6 +27,10 @@ const ENCODE_RETRY: Duration = Duration::from_secs(600);
 const LOADS_MAX: usize = 2;
 /// One part in this many of the memory is for stills alone, so that loops never leave a stream dark.
 const STILLS_RESERVE_DIVISOR: usize = 8;
+/// A publisher that comes during a fallback is expected to make keyframes this far apart, at least.
+const USUAL_KEYFRAME_INTERVAL_S: u32 = 2;
+/// Keyframes follow the target duration up to this. Further apart, they are worth a warning.
+const KEYFRAME_INTERVAL_MAX_S: u32 = 4;
 
 struct FileSlot {
     file: Option<LoadedFile>,
@@ -40,6 +44,7 @@ struct ClipKey {
     digest: Arc<str>,
     format: ClipFormat,
     extent: Extent,
+    keyframe_interval_s: u32,
 }
 
 enum ClipState {
@@ -87,6 +92,8 @@ pub(super) struct Prepared {
 
 pub(super) struct Library {
     config: watch::Receiver<Arc<Tree>>,
+    /// For a stream that has none yet.
+    first_target_duration_s: u32,
     shelves: Mutex<Shelves>,
     loads: Semaphore,
     /// One encoder for each, so that a still never waits for a movie.
@@ -98,8 +105,10 @@ pub(super) struct Library {
 
 impl Library {
     pub(super) fn new(config: watch::Receiver<Arc<Tree>>) -> Arc<Self> {
+        let interval_s = config.borrow().ingest.keyframe_interval.as_secs_f64().round() as u32;
         Arc::new(Self {
             config,
+            first_target_duration_s: interval_s.max(USUAL_KEYFRAME_INTERVAL_S),
             shelves: Mutex::default(),
             loads: Semaphore::new(LOADS_MAX),
             still_encoder: Semaphore::new(1),
@@ -186,15 +195,17 @@ impl Library {
             Err(error) => return Prepared { reel: None, problem: Some(error.to_string()) },
         };
         let format = basis.format(&file.media);
-        let still = self.clips(&file, &format, Extent::Still);
+        let target_duration_s = format.target_duration_s.unwrap_or(self.first_target_duration_s);
+        let keyframe_interval_s = target_duration_s.min(KEYFRAME_INTERVAL_MAX_S);
+        let still = self.clips(&file, &format, Extent::Still, keyframe_interval_s);
         let whole = match file.media.is_movie() {
-            true => self.clips(&file, &format, Extent::Whole),
+            true => self.clips(&file, &format, Extent::Whole, keyframe_interval_s),
             false => Ok(None),
         };
         let error = whole.as_ref().err().or(still.as_ref().err());
         let problem = error.map(|error| LoadError::from(error.clone()).to_string());
         let clips = whole.ok().flatten().or(still.ok().flatten());
-        Prepared { reel: clips.map(|clips| Reel { format, clips }), problem }
+        Prepared { reel: clips.map(|clips| Reel { format, target_duration_s, clips }), problem }
     }
 
     /// A clip for each track, once all are ready.
@@ -203,12 +214,13 @@ impl Library {
         file: &LoadedFile,
         format: &StreamFormat,
         extent: Extent,
+        keyframe_interval_s: u32,
     ) -> Result<Option<Vec<Arc<Clip>>>, ClipError> {
         let (mut shelves, used) = (self.shelves.lock(), Instant::now());
         let mut clips = Vec::new();
         for track in &format.tracks {
             let digest = Arc::clone(&file.digest);
-            let key = ClipKey { digest, format: track.format.clone(), extent };
+            let key = ClipKey { digest, format: track.format.clone(), extent, keyframe_interval_s };
             let slot = shelves.clips.entry(key).or_insert_with_key(|key| {
                 let cancelled = CancellationToken::new();
                 tokio::spawn(Arc::clone(self).encode(key.clone(), file.clone(), cancelled.clone()));
@@ -226,13 +238,20 @@ impl Library {
     }
 
     async fn encode(self: Arc<Self>, key: ClipKey, file: LoadedFile, cancelled: CancellationToken) {
-        let ClipKey { format, extent, .. } = key.clone();
+        let ClipKey { format, extent, keyframe_interval_s, .. } = key.clone();
         let encoder =
             if extent == Extent::Still { &self.still_encoder } else { &self.movie_encoder };
         let Some(_turn) = cancelled.run_until_cancelled(encoder.acquire()).await else { return };
         let room = self.room(&self.shelves.lock(), extent);
         let began = Instant::now();
-        let job = Job { file: file.media, format, extent, bytes_max: room, cancelled };
+        let job = Job {
+            file: file.media,
+            format,
+            extent,
+            keyframe_interval_s,
+            bytes_max: room,
+            cancelled,
+        };
         let state = match job.run().await {
             Ok(clip) => {
                 let (bytes, millis) = (clip.bytes(), began.elapsed().as_millis());

@@ -16,6 +16,8 @@ const BACKLOG_MAX_MICROS: i64 = 2_000_000;
 #[derive(Clone)]
 pub(super) struct Reel {
     pub(super) format: StreamFormat,
+    /// The stream's, or else what its first publisher is expected to need.
+    pub(super) target_duration_s: u32,
     pub(super) clips: Vec<Arc<Clip>>,
 }
 

@@ -32,7 +32,7 @@ pub(super) async fn run(
 ) -> Result<(), RunError> {
     // It differs for any two claims of a stream within 16 s.
     let id = session.id(context.clock.now().micros() as u32);
-    let target_duration_s = reels.borrow().format.target_duration_s;
+    let target_duration_s = reels.borrow().target_duration_s;
     let publisher = match context.streams.start_fallback(&stream, id, target_duration_s).await {
         Err(error) if error.is_busy() || error == PublishError::Draining => return Ok(()),
         claimed => claimed?,
@@ -53,7 +53,7 @@ async fn play(
     mut publisher: Publisher,
     mut reels: watch::Receiver<Reel>,
 ) -> PushError {
-    let Reel { format, clips } = reels.borrow_and_update().clone();
+    let Reel { format, clips, .. } = reels.borrow_and_update().clone();
     let ids = match format.announce(&mut publisher) {
         Ok(ids) => ids,
         Err(error) => return error,

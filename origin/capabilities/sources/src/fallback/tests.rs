@@ -31,11 +31,11 @@ pub(super) fn png(grey: u8) -> Vec<u8> {
     file
 }
 
-fn section(from: impl std::fmt::Display, more: &str) -> String {
+pub(super) fn section(from: impl std::fmt::Display, more: &str) -> String {
     format!("[[fallback]]\nstreams = 'show'\nfrom = '{from}'\n{more}")
 }
 
-async fn until<T>(mut found: impl FnMut() -> Option<T>) -> T {
+pub(super) async fn until<T>(mut found: impl FnMut() -> Option<T>) -> T {
     let poll = async {
         loop {
             match found() {
@@ -260,6 +260,24 @@ async fn a_fallback_has_all_tracks_of_its_stream_with_their_sizes_and_languages(
 }
 
 #[tokio::test]
+async fn keyframes_are_as_far_apart_as_the_streams_own_or_as_its_first_publisher_should_have_them()
+{
+    for (configured, own, target_duration_s, frames) in
+        [("1s", None, 2, 60), ("3s", None, 3, 90), ("3s", Some(1), 1, 30), ("2s", Some(8), 8, 120)]
+    {
+        let rig = Rig::start(&format!("[ingest]\nkeyframe_interval = '{configured}'")).await;
+        let path = rig.write("slate.png", &png(9));
+        let format = rig.prepare(&path, &BEFORE_SHOW).await.reel.unwrap().format;
+        let basis = Basis::Stream(StreamFormat { target_duration_s: own, ..format });
+        let reel = rig.prepare(&path, &basis).await.reel.unwrap();
+        assert_eq!(
+            (reel.target_duration_s, reel.clips[0].frames.len()),
+            (target_duration_s, frames)
+        );
+    }
+}
+
+#[tokio::test]
 async fn a_standing_fallback_starts_without_a_session_and_ends_when_it_is_turned_off() {
     let mut rig = Rig::start("").await;
     rig.node.serve(rig.fallbacks.clone());
@@ -275,7 +293,7 @@ async fn a_standing_fallback_starts_without_a_session_and_ends_when_it_is_turned
         (Some(Resolution { width: 64, height: 48 }), Some(2))
     );
     let first_group = Arc::clone(&broadcast.tracks()[0].window()[0]);
-    assert_eq!(first_group.header().expected_frames, Some(30));
+    assert_eq!(first_group.header().expected_frames, Some(60));
     assert_eq!(rig.node.context.sessions.count(), 0);
     assert_eq!(rig.node.send(OPERATOR, END, "").await.1["type"], "fallback-always");
     rig.node

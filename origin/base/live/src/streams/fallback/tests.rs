@@ -30,7 +30,7 @@ impl Rig {
 
     async fn fallback(&self) -> Result<Publisher, PublishError> {
         let id = FallbackSession { publisher_left: None }.id(1);
-        self.streams.start_fallback(&self.name, id, None).await
+        self.streams.start_fallback(&self.name, id, 2).await
     }
 
     async fn publish(&self) -> (Publisher, SessionHandle) {

@@ -14,7 +14,14 @@ async fn clips(width: u32) -> Vec<Arc<Clip>> {
     let mut clips = Vec::new();
     for format in [video, audio] {
         let (file, cancelled) = (Arc::clone(&file), Default::default());
-        let job = Job { file, format, extent: Extent::Still, bytes_max: usize::MAX, cancelled };
+        let job = Job {
+            file,
+            format,
+            extent: Extent::Still,
+            keyframe_interval_s: 1,
+            bytes_max: usize::MAX,
+            cancelled,
+        };
         clips.push(Arc::new(job.run().await.unwrap()));
     }
     clips

@@ -23,8 +23,7 @@ pub use self::file::MediaFile;
 use self::writer::VideoWriter;
 use super::{TranscodeError, ladder, thread};
 
-/// The period of a still, and the longest distance of keyframes. It fits every target duration.
-pub const SECOND_MICROS: i64 = 1_000_000;
+const SECOND_MICROS: i64 = 1_000_000;
 /// 30 frames a second.
 const USUAL_FRAME_TICKS: u32 = 3_000;
 /// From 60 frames a second down to 10.
@@ -197,7 +196,7 @@ fn frames_in(period_micros: i64, frame_ticks: u32, rate: ClockRate) -> usize {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[non_exhaustive]
 pub enum Extent {
-    /// Its first frame, or silence, for a second. This is quick to encode.
+    /// Its first frame for one keyframe interval, or silence. This is quick to encode.
     Still,
     /// All of it. For an image that is the same.
     Whole,
@@ -211,6 +210,8 @@ pub struct Job {
     pub format: ClipFormat,
     /// How much of the file it has.
     pub extent: Extent,
+    /// The distance of video keyframes, in seconds. A loop's last groups may be shorter.
+    pub keyframe_interval_s: u32,
     /// The memory that it may take.
     pub bytes_max: usize,
     /// Ends the work early.
@@ -238,6 +239,14 @@ impl Job {
         }
     }
 
+    fn keyframe_interval_micros(&self) -> i64 {
+        i64::from(self.keyframe_interval_s.max(1)) * SECOND_MICROS
+    }
+
+    fn period_micros(&self) -> i64 {
+        self.movie().map_or(self.keyframe_interval_micros(), |movie| movie.period_micros)
+    }
+
     /// `None` for a still.
     fn movie(&self) -> Option<&movie::Movie> {
         self.file.movie().filter(|_| self.extent == Extent::Whole)
@@ -259,7 +268,7 @@ impl Job {
         let unsupported = || ClipError::Failed(format!("no encoder for {}", codec.codecs_string()));
         let silence = Silence::of(&codec).ok_or_else(unsupported)?;
         let rate = codec.audio().and_then(|(hz, _)| ClockRate::new(hz)).ok_or_else(unsupported)?;
-        let period_micros = self.movie().map_or(SECOND_MICROS, |movie| movie.period_micros);
+        let period_micros = self.period_micros();
         let mut packets = match self.movie() {
             Some(movie) => movie.encode_audio(&codec)?,
             None => Vec::new(),

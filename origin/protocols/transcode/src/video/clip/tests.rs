@@ -27,7 +27,7 @@ async fn open(bytes: impl Into<Bytes>) -> Result<Arc<MediaFile>, ClipError> {
 
 fn job(file: &Arc<MediaFile>, format: ClipFormat, extent: Extent) -> Job {
     let (file, cancelled) = (Arc::clone(file), CancellationToken::new());
-    Job { file, format, extent, bytes_max: usize::MAX, cancelled }
+    Job { file, format, extent, keyframe_interval_s: 1, bytes_max: usize::MAX, cancelled }
 }
 
 fn h264(width: u32, height: u32) -> ClipFormat {
@@ -187,7 +187,7 @@ async fn a_photo_is_turned_as_its_camera_says() {
 }
 
 #[tokio::test]
-async fn a_movie_keeps_its_pace_at_another_size_and_frame_rate_with_even_groups() {
+async fn a_movie_keeps_its_pace_at_another_size_and_frame_rate() {
     let (config, frames) = movie_video().await;
     let fragmented = [init_section(&config).unwrap().to_vec(), fragment_of(&config, &frames)];
     for bytes in [mp4(&[(config, frames)]), fragmented.concat()] {
@@ -195,14 +195,35 @@ async fn a_movie_keeps_its_pace_at_another_size_and_frame_rate_with_even_groups(
         assert_eq!(file.video_format(), h264(64, 48));
         let clip = job(&file, h264(128, 96), Extent::Whole).run().await.unwrap();
         assert_eq!((clip.frames.len(), clip.period_micros), (72, 2_400_000));
-        let keyframes = (0..72).filter(|index| clip.frames[*index].keyframe);
-        assert_eq!(Vec::from_iter(keyframes), [0, 24, 48]);
         for (index, raw_frame) in (0..).zip(decoded(&clip).await).step_by(6) {
             let brightness = 20 + index * 5 / 6 * BRIGHTNESS_STEP;
             assert_near(color_at(&raw_frame, 64, 48), [brightness as u8, 128, 128]);
         }
         let still = job(&file, h264(128, 96), Extent::Still).run().await.unwrap();
         assert_near(color_at(&decoded(&still).await[29], 64, 48), [20, 128, 128]);
+    }
+}
+
+#[tokio::test]
+async fn keyframes_are_a_whole_interval_apart_and_no_group_is_left_too_short() {
+    let (config, frames) = movie_video().await;
+    let init = init_section(&config).unwrap().to_vec();
+    for (movie_frames, extent, keyframe_interval_s, groups) in [
+        (60, Extent::Still, 2, &[60][..]),
+        (60, Extent::Whole, 4, &[72]),
+        (60, Extent::Whole, 2, &[54, 18]),
+        (60, Extent::Whole, 1, &[30, 24, 18]),
+        (50, Extent::Whole, 1, &[30, 30]),
+        (45, Extent::Whole, 1, &[30, 24]),
+        (26, Extent::Whole, 1, &[16, 16]),
+        (5, Extent::Whole, 2, &[6]),
+    ] {
+        let file = [init.clone(), fragment_of(&config, &frames[..movie_frames])].concat();
+        let usual = job(&open(file).await.unwrap(), h264(64, 48), extent);
+        let clip = Job { keyframe_interval_s, ..usual }.run().await.unwrap();
+        let found: Vec<_> =
+            clip.frames.chunk_by(|_, next| !next.keyframe).map(<[_]>::len).collect();
+        assert_eq!(found, groups, "{movie_frames} frames, {keyframe_interval_s} s");
     }
 }
 

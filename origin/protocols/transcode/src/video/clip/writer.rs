@@ -5,10 +5,13 @@ use headwater_media::codec::{Resolution, h264};
 use headwater_media::{ClockRate, Codec, MediaDuration};
 
 use super::framing::Letterbox;
-use super::{Clip, ClipError, ClipFrame, Job, SECOND_MICROS, frames_in};
+use super::{Clip, ClipError, ClipFrame, Job, frames_in};
 use crate::video::TranscodeError;
 use crate::video::encoder::Encoder;
 use crate::video::raw_frame::RawFrame;
+
+/// A stream starts no segment at a keyframe that follows another within half a second.
+const LAST_GROUP_MIN_MICROS: i64 = 600_000;
 
 pub(super) struct VideoWriter<'a> {
     job: &'a Job,
@@ -29,7 +32,7 @@ impl<'a> VideoWriter<'a> {
         Ok(Self {
             job,
             frame_ticks,
-            period_micros: movie.map_or(SECOND_MICROS, |movie| movie.period_micros),
+            period_micros: job.period_micros(),
             letterbox: Letterbox::new(job.file.size, size, colors),
             encoder: Encoder::for_clip(size, frame_ticks, colors, movie.is_none())?,
             units: h264::AccessUnits::default(),
@@ -65,10 +68,17 @@ impl<'a> VideoWriter<'a> {
         MediaDuration::new(frames as i64 * i64::from(self.frame_ticks), ClockRate::VIDEO).micros()
     }
 
-    /// The period has groups of equal length, of a second at most, so that none is left short.
+    /// Groups last a whole interval, since a restream's target expects later ones to be no longer than
+    /// its first. If the last would be too short, it takes from the one before.
     fn is_keyframe(&self, index: usize) -> bool {
-        let groups = (self.period_micros + SECOND_MICROS - 1) / SECOND_MICROS;
-        let group_of = |index: usize| self.micros_of(index) * groups / self.period_micros;
+        let interval = self.job.keyframe_interval_micros();
+        let last_group = (self.period_micros - 1) / interval;
+        let rest = self.period_micros - last_group * interval;
+        let last_length = rest.max(LAST_GROUP_MIN_MICROS.min((interval + rest) / 2));
+        let group_of = |index: usize| match self.micros_of(index) {
+            micros if micros >= self.period_micros - last_length => last_group,
+            micros => micros / interval,
+        };
         index == 0 || group_of(index) != group_of(index - 1)
     }
 
