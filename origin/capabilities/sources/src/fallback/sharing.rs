@@ -30,7 +30,8 @@ pub(super) async fn run(context: &Context, library: &Arc<Library>) {
             }
         }
         lacking::share(context, library).await;
-        if is_used {
+        let has_formats = !FORMATS.readable(&context.cluster.view().borrow()).is_empty();
+        if is_used || has_formats {
             tick::next(INTERVAL).await;
         } else if reloads.changed().await.is_err() {
             return;
@@ -71,3 +72,6 @@ fn changes(
     }
     changes
 }
+
+#[cfg(test)]
+mod tests;
