@@ -2,6 +2,7 @@
 
 mod access_units;
 mod header_syntax;
+mod relabel;
 mod repeat;
 mod sets;
 mod slice;
@@ -13,6 +14,8 @@ mod vui;
 pub(crate) use self::header_syntax::HeaderSyntax;
 pub(crate) use self::vui::TimingLayout;
 pub use access_units::{AccessUnits, has_first_slice, is_keyframe};
+#[doc(hidden)]
+pub use relabel::as_scalable_baseline;
 #[doc(hidden)]
 pub use repeat::{is_repeat, repeat_after};
 pub use sets::ParameterSets;

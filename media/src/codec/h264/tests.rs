@@ -40,6 +40,18 @@ fn parameter_sets_of_real_encoders_are_read() {
 }
 
 #[test]
+fn an_sps_under_another_profile_keeps_all_else() {
+    // x264, Main, 64x48 at 30/1, B-frames.
+    let main = "674d400aeca23d8088000003000800000301e078912cb0";
+    for sps in [HIGH_SPS, FULL_HD_SPS, main].map(hex) {
+        let relabelled = Sps::parse(&as_scalable_baseline(&sps).unwrap()).unwrap();
+        assert_eq!(relabelled, Sps { profile: 83, ..Sps::parse(&sps).unwrap() });
+        assert!(as_scalable_baseline(&sps[..3]).is_err());
+    }
+    assert_eq!(as_scalable_baseline(&hex(BASE_SPS)).unwrap(), hex(BASE_SPS));
+}
+
+#[test]
 fn the_display_size_applies_the_pixel_aspect_ratio() {
     // x264, 720x576 with pixels of 64:45.
     let wide = "6764001eacd940b4126ffc010000b440000003004000000c83c58b6580";

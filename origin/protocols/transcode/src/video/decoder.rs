@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::path::Path;
 
 use bytes::Bytes;
-use headwater_media::codec::{Resolution, nal};
+use headwater_media::codec::{Resolution, h264, nal};
 use headwater_media::{ClockRate, Codec, Frame};
 use openh264::OpenH264API;
 use openh264::decoder::{DecoderConfig, Flush};
@@ -33,6 +33,8 @@ pub(super) type Decoded = (i64, Option<RawFrame>);
 pub(super) struct Decoder {
     codec: Codec,
     engine: Engine,
+    /// See [`Self::in_decode_order`].
+    relabels: bool,
 }
 
 enum Engine {
@@ -58,15 +60,16 @@ impl Decoder {
     /// The built-in decoder; see [`needs_ffmpeg`].
     pub(super) fn built_in(codec: &Codec) -> Result<Self, TranscodeError> {
         let input = if matches!(codec, Codec::Vp8(_)) { Format::Vp8 } else { Format::H264 };
-        Ok(Self { codec: codec.clone(), engine: Engine::BuiltIn(BuiltIn::new(input)?) })
+        let engine = Engine::BuiltIn(BuiltIn::new(input)?);
+        Ok(Self { codec: codec.clone(), engine, relabels: false })
     }
 
-    /// The built-in decoder for H.264 without B-frames. It holds no frame back, whatever the profile.
-    pub(super) fn in_order(codec: &Codec) -> Result<Self, TranscodeError> {
-        Ok(Self {
-            codec: codec.clone(),
-            engine: Engine::BuiltIn(BuiltIn::new(Format::H264InOrder)?),
-        })
+    /// The built-in decoder for H.264, which returns each frame at once, and so not in display order.
+    ///
+    /// openh264 does that only for the baseline profiles, but decodes all of High under their name.
+    /// To flush it instead would use up its buffers.
+    pub(super) fn in_decode_order(config: &h264::H264Config) -> Result<Self, TranscodeError> {
+        Ok(Self { relabels: true, ..Self::built_in(&Codec::H264(config.clone()))? })
     }
 
     /// A child process that also deinterlaces, and converts to even sides and 8-bit 4:2:0.
@@ -98,12 +101,13 @@ impl Decoder {
         Ok(Self {
             codec: codec.clone(),
             engine: Engine::Ffmpeg(child, Resolution { width, height }, None),
+            relabels: false,
         })
     }
 
     /// Takes the next frame in decoding order.
     pub(super) fn send(&mut self, frame: &Frame) -> Result<(), TranscodeError> {
-        let (pts, data) = (frame.pts.ticks(), elementary(&self.codec, frame)?);
+        let (pts, data) = (frame.pts.ticks(), elementary(&self.codec, frame, self.relabels)?);
         match &mut self.engine {
             Engine::BuiltIn(decoder) => decoder.decode(pts, &data, frame.keyframe)?,
             Engine::Ffmpeg(child, _, offset) => {
@@ -151,7 +155,7 @@ impl Decoder {
 }
 
 /// A frame as decoders read it, with the codec's headers before a keyframe.
-fn elementary(codec: &Codec, frame: &Frame) -> Result<Bytes, TranscodeError> {
+fn elementary(codec: &Codec, frame: &Frame, relabels: bool) -> Result<Bytes, TranscodeError> {
     let sets = match codec {
         Codec::H264(config) => [&[][..], &config.sps, &config.pps],
         Codec::H265(config) => [&config.vps[..], &config.sps, &config.pps],
@@ -165,7 +169,11 @@ fn elementary(codec: &Codec, frame: &Frame) -> Result<Bytes, TranscodeError> {
     let mut data = Vec::with_capacity(frame.payload.len());
     for unit in sets.chain(nal::length_prefixed_units(&frame.payload, 4)?) {
         data.extend_from_slice(&[0, 0, 0, 1]);
-        data.extend_from_slice(unit);
+        if relabels && h264::unit_type(unit) == h264::nal_type::SPS {
+            data.extend(h264::as_scalable_baseline(unit)?);
+        } else {
+            data.extend_from_slice(unit);
+        }
     }
     Ok(data.into())
 }
@@ -173,7 +181,6 @@ fn elementary(codec: &Codec, frame: &Frame) -> Result<Bytes, TranscodeError> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Format {
     H264,
-    H264InOrder,
     Vp8,
 }
 
@@ -213,8 +220,7 @@ impl BuiltIn {
             Library::Vp8(Box::new(decoder))
         } else {
             // Flushing after each frame breaks B-frames.
-            let flush = if format == Format::H264InOrder { Flush::Flush } else { Flush::NoFlush };
-            let config = DecoderConfig::new().flush_after_decode(flush);
+            let config = DecoderConfig::new().flush_after_decode(Flush::NoFlush);
             let api = OpenH264API::from_source();
             Library::H264(openh264::decoder::Decoder::with_api_config(api, config)?)
         };

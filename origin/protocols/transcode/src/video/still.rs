@@ -1,6 +1,6 @@
 //! Encodes the stills of a pause, and re-encodes the publisher's frames after it: see [`headwater_live::still`].
 
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -22,8 +22,8 @@ use super::{TranscodeError, thread};
 
 /// Jobs that may wait: several seconds of video.
 const JOBS_MAX: usize = 128;
-/// Twice the most frames that H.264 reorders.
-const RECENT_FRAMES: usize = 32;
+/// The frames that encoders reorder, for one that does not say.
+const USUAL_REORDER_FRAMES: u8 = 2;
 /// The range of the quantizer. Its upper end keeps a slide's small print sharp.
 const QP: (u8, u8) = (18, 28);
 /// The rate that the encoder plans for, and its bits for each pixel of a frame.
@@ -104,35 +104,33 @@ impl StillEncoder for Handle {
 struct Worker {
     source: H264Config,
     decoder: Decoder,
-    /// The last frames that it was given, and the time of the last that it has put out.
-    recent: VecDeque<SourceFrame>,
-    shown_until: i64,
+    /// Decoded frames by their time, which wait for the B-frames before them.
+    held: BTreeMap<i64, RawFrame>,
+    held_max: usize,
+    /// The last that has left them.
+    shown: Option<(i64, RawFrame)>,
     encoder: Encoder,
     units: h264::AccessUnits,
     /// The headers of what is encoded, from the first frame on.
     codec: Option<Codec>,
-    /// The decoder's last result.
-    newest: Option<RawFrame>,
-    /// The decoder holds frames for reordering, so a keyframe may have to wait for the next result.
+    /// A keyframe may have to wait for a frame that is held.
     owes_keyframe: bool,
 }
 
 impl Worker {
     fn new(source: H264Config, frames: Vec<SourceFrame>) -> Result<Self, TranscodeError> {
         let codec = Codec::H264(source.clone());
-        let decoder = match source.reorder_frames {
-            0 => Decoder::in_order(&codec)?,
-            _ => Decoder::built_in(&codec)?,
-        };
+        let reordered =
+            if source.reorder_is_open() { USUAL_REORDER_FRAMES } else { source.reorder_frames };
         let mut worker = Self {
-            decoder,
-            recent: VecDeque::new(),
-            shown_until: i64::MIN,
+            decoder: Decoder::in_decode_order(&source)?,
+            held: BTreeMap::new(),
+            held_max: reordered.into(),
+            shown: None,
             encoder: encoder_for(&source, Colors::of(&codec, &[]))?,
             source,
             units: h264::AccessUnits::default(),
             codec: None,
-            newest: None,
             owes_keyframe: false,
         };
         for (index, frame) in frames.into_iter().enumerate() {
@@ -141,43 +139,30 @@ impl Worker {
         Ok(worker)
     }
 
-    /// Returns the time of the frame that comes out, if one does.
+    /// Returns the time of a frame whose turn to be shown has come.
     fn decode(
         &mut self,
         frame: SourceFrame,
         keyframe: bool,
     ) -> Result<Option<i64>, TranscodeError> {
-        self.recent.drain(..self.recent.len().saturating_sub(RECENT_FRAMES));
-        self.recent.push_back(frame.clone());
         let (pts, payload) = (MediaTime::new(frame.pts, ClockRate::VIDEO), frame.payload);
         let (duration, capture) = (MediaDuration::new(0, ClockRate::VIDEO), WallTime::default());
         self.decoder.send(&Frame { pts, dts: pts, duration, keyframe, capture, payload })?;
         let Some(decoded) = self.decoder.receive().now_or_never() else { return Ok(None) };
-        let (pts, raw_frame) = decoded?;
-        self.newest = Some(raw_frame.ok_or(TranscodeError::NoDecoder)?);
-        self.shown_until = pts;
-        Ok(Some(pts))
-    }
-
-    /// Gets the frames out that the decoder holds for reordering. A flush would break the next ones,
-    /// but repeats do not.
-    fn push_out_held_frames(&mut self) -> Result<(), TranscodeError> {
-        let last = self.recent.iter().map(|frame| frame.pts).max().unwrap_or(i64::MIN);
-        if self.shown_until >= last {
-            return Ok(());
+        let raw_frame = decoded?.1.ok_or(TranscodeError::NoDecoder)?;
+        let is_overtaken = self.shown.as_ref().is_some_and(|(shown, _)| frame.pts < *shown);
+        if self.held_max == 0 || !is_overtaken {
+            self.held.insert(frame.pts, raw_frame);
         }
-        let recent = self.recent.iter().map(|frame| &frame.payload[..]);
-        let payload = h264::repeat_after(&self.source, recent)?;
-        for _ in 0..RECENT_FRAMES / 2 {
-            if self.shown_until < last {
-                self.decode(SourceFrame { pts: last, payload: payload.clone() }, false)?;
-            }
+        if self.held.len() <= self.held_max {
+            return Ok(None);
         }
-        Ok(())
+        self.shown = self.held.pop_first();
+        Ok(self.shown.as_ref().map(|(pts, _)| *pts))
     }
 
     fn still(&mut self) -> Result<Encoded, TranscodeError> {
-        self.push_out_held_frames()?;
+        self.shown = std::mem::take(&mut self.held).pop_last().or(self.shown.take());
         let (payload, _) = self.encode(true)?;
         let codec = self.codec.clone().ok_or(CodecError::Truncated("the encoder's headers"))?;
         Ok(Encoded::Still { codec, payload })
@@ -190,20 +175,16 @@ impl Worker {
     ) -> Result<Option<Encoded>, TranscodeError> {
         self.owes_keyframe |= keyframe;
         let captions = sei::caption_data(&Codec::H264(self.source.clone()), &frame.payload);
-        let before = self.shown_until;
-        // What the decoder still holds of the repeats has no time of its own.
-        let Some(pts) = self.decode(frame, false)?.filter(|pts| *pts > before) else {
-            return Ok(None);
-        };
+        let Some(pts) = self.decode(frame, false)? else { return Ok(None) };
         let is_keyframe_due = std::mem::take(&mut self.owes_keyframe);
         let (payload, keyframe) = self.encode(is_keyframe_due)?;
         let payload = sei::with_caption_data(payload, &captions);
         Ok(Some(Encoded::Frame { frame: SourceFrame { pts, payload }, keyframe }))
     }
 
-    /// Encodes the newest frame. Also returns whether it has become a keyframe.
+    /// Encodes the frame that is shown. Also returns whether it has become a keyframe.
     fn encode(&mut self, keyframe: bool) -> Result<(Bytes, bool), TranscodeError> {
-        let raw_frame = self.newest.as_ref().ok_or(TranscodeError::NoDecoder)?;
+        let (_, raw_frame) = self.shown.as_ref().ok_or(TranscodeError::NoDecoder)?;
         if keyframe {
             self.encoder.force_intra_frame();
         }
