@@ -24,10 +24,10 @@ function ffmpeg(args) {
 export async function flashingClip(file, seconds, options = {}) {
   const { video = '1', audio = '1', audioSlow = 0, x264 = '-bf 0', size = `${WIDTH}x${HEIGHT}` } = options;
   const flash = `drawbox=color=white:thickness=fill:enable='${isOn('t')}'`;
-  const picture = `testsrc2=size=${size}:rate=${FRAME_RATE},${flash},select='${video}'`;
-  const sound = `aevalsrc='sin(2*PI*440*t)*(0.04+0.5*${isOn(`t*${1 + audioSlow}`)})':sample_rate=48000`;
+  const videoSource = `testsrc2=size=${size}:rate=${FRAME_RATE},${flash},select='${video}'`;
+  const audioSource = `aevalsrc='sin(2*PI*440*t)*(0.04+0.5*${isOn(`t*${1 + audioSlow}`)})':sample_rate=48000`;
   const damage = `setts=ts=TS*${1 + audioSlow},noise=drop='not(${audio.replaceAll(/\bt\b/g, '(pts/1000)').replaceAll(',', '\\,')})':amount=0`;
-  await ffmpeg(`-f lavfi -i ${picture} -f lavfi -i ${sound} -t ${seconds} -fps_mode passthrough
+  await ffmpeg(`-f lavfi -i ${videoSource} -f lavfi -i ${audioSource} -t ${seconds} -fps_mode passthrough
     -c:v libx264 -preset veryfast -threads 1 -pix_fmt yuv420p -sc_threshold 0 -crf 24 -g 1000 ${x264}
     -force_key_frames expr:lt(mod(t+0.001,2),0.01) -c:a aac -aac_coder fast -bsf:a ${damage} -max_interleave_delta 0 ${file}`);
   return file;

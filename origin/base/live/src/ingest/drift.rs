@@ -46,7 +46,7 @@ pub(super) struct Drift {
     is_starting: bool,
     /// The session began with a burst.
     burst: bool,
-    /// Until a frame has its date: by how much earlier than the first frame's arrival says that may be.
+    /// How much earlier than its arrival the first frame may still be dated. 0 once it has a date.
     pub(super) leeway: i64,
     open: Least,
     /// Oldest first.

@@ -31,7 +31,7 @@ const DRIFT_STEP_SAMPLES: u64 = 336;
 /// Stretch by at most 1 %, which is inaudible.
 const STRETCH_DIVISOR: i64 = 100;
 
-/// After so many frames of the owner's silence, no sound is left in the decoder or the encoder.
+/// After so many frames of the owner's silence, no audio is left in the decoder or the encoder.
 const SILENT_FRAMES_MIN: u32 = 4;
 
 /// Source frames whose events wait for an output packet. More come only while none can be written.
