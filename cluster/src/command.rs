@@ -29,6 +29,10 @@ pub const NAMED_SALES_VERSION: u16 = 7;
 #[doc(hidden)]
 pub const FALLBACK_VERSION: u16 = 7;
 
+/// The version that brought calls for crowds, such as checks of credentials in batches.
+#[doc(hidden)]
+pub const CROWDS_VERSION: u16 = 7;
+
 /// A node's role in the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Role {

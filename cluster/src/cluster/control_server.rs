@@ -48,6 +48,8 @@ async fn answer(
         return Ok(());
     }
     let response = handle(&cluster, &peer, request).await;
+    // It fails only for a stream that is closed, as the write then does.
+    let _ = send.set_priority(response.priority());
     let written = match wire::write(&mut send, &response, CONTROL_MAX).await {
         Err(WireError::TooLong { length, .. }) => {
             let failed = Response::Failed(format!("the answer has {length} bytes"));

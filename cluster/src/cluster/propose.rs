@@ -12,7 +12,7 @@ use openraft::errors::{ClientWriteError, LinearizableReadError, RaftError};
 use super::upstream::Upstream;
 use super::{Fault, Inner};
 use crate::command::{Answer, Command, NodeState};
-use crate::control::messages::{PRIORITY, Request, Response};
+use crate::control::messages::{Request, Response};
 use crate::endpoint::Alpn;
 use crate::id::NodeId;
 use crate::identity::Peer;
@@ -236,7 +236,7 @@ impl Inner {
             if link.live().is_some_and(|live| live.hello.protocol.1 < request.since()) {
                 return Response::Failed(format!("node {} is too old for this request", node.0));
             }
-            match link.request(request, PRIORITY, CONTROL_MAX, within).await {
+            match link.request(request, request.priority(), CONTROL_MAX, within).await {
                 Ok(response) => response,
                 Err(error) => {
                     tracing::debug!(node = node.0, %error, "control request failed");

@@ -13,7 +13,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 use super::Inner;
-use crate::control::messages::{PRIORITY, Request, Response};
+use crate::control::messages::{Request, Response};
 use crate::endpoint::{Alpn, ConnectError};
 use crate::feed::candidates::{self, Failures};
 use crate::feed::follower::Follower;
@@ -137,7 +137,7 @@ impl Upstream {
             return Some(Response::Failed("the origin is too old for this request".into()));
         }
         let left = within.saturating_sub(started.elapsed());
-        request_on(&live.connection, request, PRIORITY, CONTROL_MAX, left).await.ok()
+        request_on(&live.connection, request, request.priority(), CONTROL_MAX, left).await.ok()
     }
 }
 

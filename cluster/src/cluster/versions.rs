@@ -75,6 +75,16 @@ impl Cluster {
         is_required()
     }
 
+    /// The command version of the origin that [`Self::call_origin`] reaches; `None` without one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn origin_version(&self) -> Option<u16> {
+        match self.inner.upstream() {
+            Some(upstream) => upstream.connection().map(|live| live.hello.commands),
+            None => Some(COMMAND_VERSION),
+        }
+    }
+
     /// The command versions that this node has heard from the present processes of other nodes.
     #[doc(hidden)]
     #[must_use]

@@ -13,7 +13,10 @@ use crate::identity::{ClusterId, Peer};
 use crate::time::Reading;
 
 /// Stream priority of control requests: above media, below heartbeats.
-pub(crate) const PRIORITY: i32 = 5;
+const PRIORITY: i32 = 5;
+/// A call or an answer of this size is sent after the others, so that a crowd's batch delays no bid.
+const BULK_BYTES: usize = 16 * 1024;
+const BULK_PRIORITY: i32 = -1;
 
 /// A request from one member to another.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -63,6 +66,14 @@ impl Request {
         }
     }
 
+    /// Its stream's priority.
+    pub(crate) fn priority(&self) -> i32 {
+        match self {
+            Request::Call { payload, .. } if payload.len() >= BULK_BYTES => BULK_PRIORITY,
+            _ => PRIORITY,
+        }
+    }
+
     /// Whether this is an owner's update of its own streams.
     pub(crate) fn is_owner_update(&self) -> bool {
         use Command::{Extend, Pause, Release};
@@ -99,6 +110,16 @@ pub(crate) enum Response {
     Called(Vec<u8>),
     /// The receiver's clock.
     Time(Reading),
+}
+
+impl Response {
+    /// Its stream's priority.
+    pub(crate) fn priority(&self) -> i32 {
+        match self {
+            Response::Called(answer) if answer.len() >= BULK_BYTES => BULK_PRIORITY,
+            _ => 0,
+        }
+    }
 }
 
 /// The only supported version of the join protocol.

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use headwater_access::{Access, Backend};
 use headwater_cluster::cluster::{CallHandler, Cluster};
-use headwater_cluster::command::{NodeState, Role};
+use headwater_cluster::command::{CROWDS_VERSION, NodeState, Role};
 use headwater_cluster::id::NodeId;
 use headwater_context::calls::Answerers;
 use headwater_tls::{HttpsClient, Store};
@@ -69,6 +69,14 @@ impl Backend for NodeBackend {
 
     fn is_serving(&self, node: u64) -> bool {
         self.state(node) == Some(NodeState::Up)
+    }
+
+    fn origin_takes_batches(&self) -> bool {
+        self.cluster.origin_version().is_some_and(|version| version >= CROWDS_VERSION)
+    }
+
+    fn is_leader(&self) -> bool {
+        self.cluster.is_leader()
     }
 }
 

@@ -3,6 +3,7 @@
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
+use crate::checks::Check;
 use crate::leases::LeaseUpdate;
 use crate::question::AccessRequest;
 
@@ -20,6 +21,18 @@ pub trait Backend: Send + Sync + 'static {
 
     /// Whether a node is up and not draining.
     fn is_serving(&self, node: u64) -> bool;
+
+    /// Whether the origin of [`Self::ask_origin`] checks many credentials in one call.
+    #[doc(hidden)]
+    fn origin_takes_batches(&self) -> bool {
+        false
+    }
+
+    /// Whether [`Self::ask_leader`] stays on this node.
+    #[doc(hidden)]
+    fn is_leader(&self) -> bool {
+        false
+    }
 }
 
 /// A question to another node, as JSON.
@@ -27,8 +40,10 @@ pub trait Backend: Send + Sync + 'static {
 pub(crate) enum Call {
     /// A relay cannot check these credentials. Answered by a grant or a refusal.
     Identify(Box<AccessRequest>),
-    /// Answered by the sessions that exceed their limit.
+    /// Answered by the sessions that exceed their limit, or by the outcome of its batch.
     Leases(LeaseUpdate),
+    /// Many of [`Self::Identify`]. Answered by a verdict for each, or `null` for "ask again".
+    Checks(Vec<Check>),
 }
 
 impl Call {

@@ -1,17 +1,17 @@
 //! [`Access`]: the one place where every entry of a node asks.
-#![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use std::collections::HashSet;
 use std::fmt;
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use headwater_media::{SessionId, StreamName};
 
 use crate::backend::{Backend, Call};
-use crate::identify::{Identifier, Verdict, random, unix_now};
+use crate::checks::SlowChecks;
+use crate::identify::{Identifier, Verdict, now, random, unix_now};
 use crate::leases::Lease;
 use crate::limits::{ClientLimits, Clients, Rate};
 use crate::local::{Caller, Machine};
@@ -40,6 +40,7 @@ pub struct Access {
     pub(crate) pass_key: Arc<ArcSwapOption<PassKey>>,
     identifier: Arc<Identifier>,
     pub(crate) tickets: Arc<Tickets>,
+    slow_checks: Arc<SlowChecks>,
     is_encrypted_only: Arc<OnceLock<StreamFilter>>,
     node: u64,
 }
@@ -61,6 +62,7 @@ impl Access {
             pass_key: Arc::new(ArcSwapOption::from_pointee(pass_key)),
             tickets: Arc::new(Tickets::new(Arc::clone(&identifier))),
             identifier,
+            slow_checks: Arc::default(),
             is_encrypted_only: Arc::default(),
             node: 0,
         }
@@ -208,7 +210,7 @@ impl Access {
         let (limits, address) = (&policy.settings.limits, request.address);
         let admitted = Box::pin(async {
             if policy.is_protected {
-                self.clients().take(limits, Rate::Handshakes, address, Instant::now())?;
+                self.clients().take(limits, Rate::Handshakes, address, now())?;
             }
             if let (Action::Play, Some(stream)) = (request.action, &request.stream) {
                 self.check_clear(stream)?;
@@ -217,7 +219,7 @@ impl Access {
             request.session = Some(id);
             let grant = self.decide(&policy, &request).await?;
             let _share = self.take_viewer_share(limits, &request, &grant)?;
-            let account = self.clients().open_session(limits, address, Instant::now())?;
+            let account = self.clients().open_session(limits, address, now())?;
             let counted = Counted { identifier: Arc::clone(&self.identifier), account, _share };
             self.open_session(id, grant, &request, Some(counted)).await
         });
@@ -251,11 +253,10 @@ impl Access {
     ) -> Result<Ticket, Refusal> {
         let new_lease = || Tickets::new_lease(&grant, request.address, false);
         let lease = grant.limits_sessions().then(new_lease).transpose()?;
-        let ticket = self.tickets.issue(id, grant, lease, request, counted);
         if let Some(lease) = lease {
             self.tickets.acquire(lease).await?;
         }
-        Ok(ticket)
+        Ok(self.tickets.issue(id, grant, lease, request, counted))
     }
 
     /// Decides a request about the open session `request.session`. Its own client is allowed even
@@ -364,8 +365,7 @@ impl Access {
         // A player with an offer polls until its viewer has paid.
         if is_bad && refusal.offer.is_none() {
             let limits = self.limits();
-            if let Err(limit) =
-                self.clients().take(&limits, Rate::Refusals, request.address, Instant::now())
+            if let Err(limit) = self.clients().take(&limits, Rate::Refusals, request.address, now())
             {
                 return limit;
             }
@@ -543,7 +543,7 @@ impl Access {
         if self.is_proxy(peer) {
             return Ok(());
         }
-        self.clients().take(&self.limits(), Rate::Handshakes, peer, Instant::now())
+        self.clients().take(&self.limits(), Rate::Handshakes, peer, now())
     }
 
     /// Counts an HTTP request of the client at `address`.
@@ -555,7 +555,7 @@ impl Access {
         if limits.requests == 0 {
             return Ok(());
         }
-        self.clients().take(&limits, Rate::Requests, address(), Instant::now())
+        self.clients().take(&limits, Rate::Requests, address(), now())
     }
 
     /// Whether `[limits] client_requests` is set.
@@ -615,21 +615,22 @@ impl Access {
         if !can_answer || settings.takes_tokens() || has_open_streams {
             return None;
         }
-        self.identifier.nonce(peer.to_canonical(), 0)
+        self.identifier.logins.nonce(peer.to_canonical(), 0)
     }
 
     /// Answers a call that `node` sent through its [`Backend`].
     pub async fn answer(&self, node: u64, call: &[u8]) -> Vec<u8> {
         let answer = match serde_json::from_slice(call) {
             Ok(Call::Identify(request)) => {
-                let policy = self.policy.load_full();
-                let verdict = match policy.check_complete() {
-                    Ok(()) => self.identifier.identify(&policy, &request).await,
-                    Err(refusal) => Err(refusal),
-                };
-                serde_json::to_vec(&verdict)
+                serde_json::to_vec(&self.check_for_relay(*request).await)
             }
-            Ok(Call::Leases(update)) => serde_json::to_vec(&self.tickets.apply(node, &update)),
+            Ok(Call::Checks(checks)) => {
+                let check = |request| self.check_for_relay(request);
+                self.slow_checks.answer(node, checks, check).await
+            }
+            Ok(Call::Leases(update)) => {
+                serde_json::to_vec(&self.tickets.leases.answer(node, &update).await)
+            }
             Err(error) => Err(error),
         };
         answer.unwrap_or_else(|error| {
@@ -646,6 +647,14 @@ impl Access {
             // The caller takes an empty answer for unreadable, and refuses.
             Vec::new()
         })
+    }
+
+    fn check_for_relay(&self, request: AccessRequest) -> impl Future<Output = Verdict> + use<> {
+        let (identifier, policy) = (Arc::clone(&self.identifier), self.policy.load_full());
+        async move {
+            policy.check_complete()?;
+            identifier.identify(&policy, &request).await
+        }
     }
 
     pub(crate) fn clients(&self) -> &Clients {

@@ -2,28 +2,26 @@
 //! to an origin.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
-use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use aws_lc_rs::rand;
-use tokio::sync::{OnceCell, Semaphore};
+use tokio::sync::OnceCell;
 use tokio::time::timeout;
 
-use crate::backend::{Backend, Call};
+use crate::backend::Backend;
+use crate::checks::{self, CheckOutbox, no_origin};
 use crate::limits::{Clients, Rate};
-use crate::pass::PassKey;
-use crate::pattern::StreamGlob;
+use crate::logins::{Logins, PASSWORD_CACHE, wrong_password};
 use crate::policy::Policy;
-use crate::question::{AccessRequest, Action, Grant, hash};
+use crate::question::{AccessRequest, Grant, hash};
 use crate::refusal::{Reason, Refusal};
-use crate::room::RoomRights;
-use crate::settings::User;
-use crate::shares::{ClientId, Turns};
+use crate::shares::ClientId;
+use crate::slots::Slots;
 use crate::table::{Expiring, Table};
 use crate::token::{TOKEN_BYTES_MAX, Token};
-use crate::{jwks, password, webhook};
+use crate::{jwks, webhook};
 
 /// Verdicts that are cached at once: a few megabytes.
 const VERDICTS_MAX: u64 = 20_000;
@@ -31,22 +29,19 @@ const VERDICTS_MAX: u64 = 20_000;
 const QUESTIONS_MAX: usize = 256;
 /// Of those, for one address.
 const CLIENT_QUESTIONS_MAX: usize = 64;
-/// How long a right password is remembered, so that Argon2 does not run for every request.
-const PASSWORD_CACHE: Duration = Duration::from_secs(60);
 /// How long an offer is cached at most, so that a viewer who has paid soon goes on.
 const OFFER_CACHE: Duration = Duration::from_secs(1);
-/// Maximum wait for the turn to check a password.
-const PASSWORD_TIMEOUT: Duration = Duration::from_secs(5);
-/// Maximum wait for an origin, which may itself wait for a key set and the webhook.
-const ORIGIN_TIMEOUT: Duration = Duration::from_secs(5);
-/// An RTMP nonce is valid in the period in which it was made, and in the next.
-const NONCE_PERIOD_SECONDS: u64 = 30;
 
 pub(crate) type Verdict = Result<Grant, Refusal>;
 
 /// The current time in Unix seconds. Unlike the node's clock, it follows corrections.
 pub fn unix_now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
+}
+
+/// The monotonic time, which is virtual in a simulation.
+pub(crate) fn now() -> Instant {
+    tokio::time::Instant::now().into_std()
 }
 
 /// Random bytes.
@@ -80,12 +75,10 @@ pub(crate) struct Identifier {
     pub(crate) backend: OnceLock<Arc<dyn Backend>>,
     pub(crate) clients: Clients,
     pub(crate) verdicts: Verdicts,
-    questions: Semaphore,
-    question_turns: Turns,
-    /// One at a time: each check takes a core and 19 MiB.
-    passwords: Arc<Semaphore>,
-    password_turns: Turns,
-    nonce_key: OnceLock<Option<PassKey>>,
+    pub(crate) logins: Logins,
+    /// For the webhook, or an origin that takes no batches.
+    questions: Slots,
+    checks: OnceLock<Arc<CheckOutbox>>,
 }
 
 /// Recent verdicts of the slow checks.
@@ -108,7 +101,7 @@ impl Verdicts {
         let what = format!("{} {} {}", request.address, request.protocol.name(), request.wanted());
         let key =
             hash(&[&what, token, user, password, &request.credentials.query, &request.user_agent]);
-        let now = Instant::now();
+        let now = now();
         let new = || Cached { verdict: Arc::default(), since: now, until: now + lifetime };
         let owner = ClientId::at(request.address).into();
         let cached = self.0.with(key, owner, now, new, |cached| {
@@ -134,11 +127,9 @@ impl Identifier {
             backend: OnceLock::new(),
             clients: Clients::new(),
             verdicts: Verdicts(Table::new("verdicts", VERDICTS_MAX)),
-            questions: Semaphore::new(QUESTIONS_MAX),
-            question_turns: Turns::new(CLIENT_QUESTIONS_MAX),
-            passwords: Arc::new(Semaphore::new(1)),
-            password_turns: Turns::new(1),
-            nonce_key: OnceLock::new(),
+            logins: Logins::new(),
+            questions: Slots::new("credentials", QUESTIONS_MAX, CLIENT_QUESTIONS_MAX),
+            checks: OnceLock::new(),
         }
     }
 
@@ -174,10 +165,8 @@ impl Identifier {
                 }
             }
             (None, Some(user)) => {
-                return self
-                    .verdicts
-                    .get(request, PASSWORD_CACHE, self.log_in(policy, user, request))
-                    .await;
+                let log_in = self.logins.log_in(&self.clients, &settings.limits, user, request);
+                return self.verdicts.get(request, PASSWORD_CACHE, log_in).await;
             }
             (None, None) if credentials.is_empty() => {
                 let why = format!("to {}, send a token or log in", request.wanted());
@@ -197,12 +186,7 @@ impl Identifier {
                 .await;
         }
         if undecided.reason == Reason::WrongPassword {
-            self.clients.take(
-                &settings.limits,
-                Rate::FailedLogins,
-                request.address,
-                Instant::now(),
-            )?;
+            self.clients.take(&settings.limits, Rate::FailedLogins, request.address, now())?;
         }
         Err(undecided)
     }
@@ -221,86 +205,23 @@ impl Identifier {
         }
     }
 
-    async fn log_in(&self, policy: &Policy, user: &User, request: &AccessRequest) -> Verdict {
-        let (limits, address) = (&policy.settings.limits, request.address);
-        let may_try = || self.clients.check(limits, Rate::FailedLogins, address, Instant::now());
-        may_try()?;
-        let busy = || Reason::Unavailable.because("too many log-ins are waiting: try again");
-        let queued = async {
-            let own = self.password_turns.wait(ClientId::at(address)).await;
-            (own, Arc::clone(&self.passwords).acquire_owned().await)
-        };
-        let turn = timeout(PASSWORD_TIMEOUT, queued).await.map_err(|_| busy())?;
-        // Attempts that waited together count against each other.
-        may_try()?;
-        let stored = user.password.0.clone();
-        let (is_right, _turn) = match &request.credentials.proof {
-            Some(_) if !password::is_plain(&stored) => {
-                let why = "this user's password is hashed, so the encoder's log-in fields cannot \
-                           work: add ?user=NAME&pass=PASSWORD to the server's URL";
-                return Err(Reason::WrongPassword.because(why));
-            }
-            Some(proof) => {
-                let is_ours = |age| {
-                    self.nonce(address, age).is_some_and(|it| password::is_same(&it, &proof.opaque))
-                };
-                (
-                    (is_ours(0) || is_ours(1))
-                        && password::verify_proof(&stored, &user.name, proof),
-                    turn,
-                )
-            }
-            None => {
-                let given = request.credentials.password.clone().unwrap_or_default();
-                let verify = move || (password::verify(&stored, &given), turn);
-                tokio::task::spawn_blocking(verify).await.map_err(|_| busy())?
-            }
-        };
-        if !is_right {
-            self.clients.take(limits, Rate::FailedLogins, address, Instant::now())?;
-            return Err(wrong_password());
-        }
-        user_grant(user, request)
-    }
-
-    /// The nonce for an RTMP client's address, `age` periods ago.
-    pub(crate) fn nonce(&self, address: IpAddr, age: u64) -> Option<String> {
-        let key = self.nonce_key.get_or_init(|| random::<32>().ok().map(|it| PassKey::new(&it)));
-        let period = (unix_now() / NONCE_PERIOD_SECONDS).saturating_sub(age);
-        let nonce = key.as_ref()?.sign(&address.to_string(), &period.to_be_bytes());
-        Some(format!("{:032x}", u128::from_be_bytes(nonce)))
-    }
-
     /// Asks the webhook at `url`, or else an origin.
     async fn ask(&self, policy: &Policy, url: Option<&str>, request: &AccessRequest) -> Verdict {
-        let unavailable = |why: &str| {
-            Reason::Unavailable.because(format!("no origin could check the credentials: {why}"))
-        };
-        let Some(backend) = self.backend.get() else { return Err(unavailable("no connection")) };
-        let asked = async {
-            let _turn = self.question_turns.wait(ClientId::at(request.address)).await;
-            let _slot = self.questions.acquire().await;
-            self.clients.check(
-                &policy.settings.limits,
-                Rate::Refusals,
-                request.address,
-                Instant::now(),
-            )?;
-            if let Some(url) = url {
-                return webhook::ask(&**backend, url, request, unix_now()).await;
-            }
-            let call = Call::Identify(Box::new(request.clone())).encode();
-            let answer = backend.ask_origin(call).await.map_err(|why| unavailable(&why))?;
-            serde_json::from_slice(&answer).map_err(|_| unavailable("its answer is unreadable"))?
-        };
-        match url {
-            Some(_) => timeout(webhook::TIMEOUT, asked).await.unwrap_or_else(|_| {
-                Err(webhook::failed(format!("no answer within {:?}", webhook::TIMEOUT)))
-            }),
-            None => timeout(ORIGIN_TIMEOUT, asked)
-                .await
-                .unwrap_or_else(|_| Err(unavailable("no answer"))),
+        let backend = self.backend.get().ok_or_else(|| no_origin("no connection"))?;
+        let limits = &policy.settings.limits;
+        let may_ask = || self.clients.check(limits, Rate::Refusals, request.address, now());
+        if url.is_none() && backend.origin_takes_batches() {
+            may_ask()?;
+            let outbox = self.checks.get_or_init(|| CheckOutbox::new(Arc::clone(backend)));
+            return outbox.ask(request).await;
         }
+        let _turn = self.questions.turn(ClientId::at(request.address)).await?;
+        let _slot = self.questions.slot().await?;
+        may_ask()?;
+        let Some(url) = url else { return checks::ask_alone(&**backend, request).await };
+        let asked = timeout(webhook::TIMEOUT, webhook::ask(&**backend, url, request, unix_now()));
+        let silent = || webhook::failed(format!("no answer within {:?}", webhook::TIMEOUT));
+        asked.await.map_err(|_| silent())?
     }
 }
 
@@ -318,31 +239,4 @@ pub(crate) fn check_token(
     let claims = token.unverified_claims();
     Ok(claims
         .and_then(|claims| claims.grant((text, signer), request, &policy.settings, unix_now())))
-}
-
-fn user_grant(user: &User, request: &AccessRequest) -> Verdict {
-    let matches = |patterns: &[StreamGlob]| {
-        request.stream.as_ref().is_some_and(|name| patterns.iter().any(|it| it.matches(name)))
-    };
-    let is_allowed = match request.action {
-        Action::Publish => matches(&user.publish),
-        Action::Play => matches(&user.play),
-        Action::Look => user.api || user.admin,
-        Action::Admin => user.admin,
-    };
-    if !is_allowed {
-        return Err(Reason::NoRight.because(format!("{} may not {}", user.name, request.wanted())));
-    }
-    let (subject, networks) = (Some(user.name.clone()), user.networks.clone());
-    Ok(Grant {
-        subject,
-        networks,
-        admin: user.admin,
-        room: RoomRights::PARTICIPANT,
-        ..Grant::default()
-    })
-}
-
-fn wrong_password() -> Refusal {
-    Reason::WrongPassword.because("wrong user or password")
 }

@@ -6,6 +6,7 @@
 //! `[auth] open` is set.
 
 mod backend;
+mod checks;
 mod claims;
 mod credentials;
 mod deprecated;
@@ -18,8 +19,10 @@ mod leases;
 mod limits;
 mod local;
 pub mod log_limit;
+mod logins;
 mod metric_help;
 mod operator_token;
+mod pacer;
 mod pass;
 pub mod password;
 mod pattern;
@@ -36,6 +39,7 @@ mod settings;
 #[doc(hidden)]
 pub mod shares;
 pub mod signing;
+mod slots;
 mod stored;
 mod table;
 #[cfg(test)]

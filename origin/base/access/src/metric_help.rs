@@ -13,6 +13,10 @@ pub const METRICS: &[(&str, &str)] = &[
     ),
     ("headwater_access_sessions_ended_total", "Sessions ended with their grant, by reason."),
     (
+        "headwater_access_shed_total",
+        "Clients refused because too many waited for a check, by check.",
+    ),
+    (
         "headwater_access_table_full_total",
         "Entries for which a table, or a client's share of it, had no room, by table.",
     ),

@@ -1,5 +1,6 @@
 //! Tests of [`Access`] as a whole. Those with running nodes are in `tests/tests/nodes/access`.
 
+mod crowds;
 mod fairness;
 mod recordings;
 mod renewal;

@@ -1,7 +1,6 @@
 //! The grants of open sessions: ends them at their expiry or revocation, and keeps their leases.
-#![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
-use std::collections::HashSet;
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -10,33 +9,26 @@ use arc_swap::ArcSwap;
 use dashmap::DashMap;
 use headwater_media::SessionId;
 use parking_lot::Mutex;
-use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-use crate::backend::Call;
-use crate::identify::{Identifier, random, unix_now};
-use crate::leases::{LIFETIME, Lease, LeaseUpdate, Leases, RENEW_INTERVAL};
+use crate::identify::{Identifier, now, random, unix_now};
+use crate::leases::{LIFETIME, Lease, Leases, Outcome, REVIEW_INTERVAL, Step};
 use crate::limits::{Account, client_network};
-use crate::log_limit::LogLimit;
 use crate::question::{AccessRequest, Grant, TokenId, hash, short_hash};
 use crate::refusal::{Reason, Refusal};
 use crate::revoked::Revoked;
-use crate::shares::{Allowance, Claim, ClientId, Exceeded, Quota, Turns};
+use crate::shares::{Allowance, Claim, ClientId, Exceeded, Quota};
 use crate::table::{Expiring, Owner, Table};
 
 /// A session outlives its grant by at most this long.
 const EXPIRY_INTERVAL: Duration = Duration::from_millis(500);
 /// A session that has just closed elsewhere has freed its slot within this time.
 const RELEASE_DELAY: Duration = Duration::from_millis(300);
-/// Leases per call, well below the cluster's message limit.
-const LEASES_PER_CALL: usize = 2_000;
 /// Counted HLS players that a node tracks, and for how long after their last request.
 const PLAYERS_MAX: u64 = 200_000;
 const PLAYER_MEMORY: Duration = Duration::from_secs(60);
 /// Of those, for each session that a token allows. Every reload of a page is a new player.
 const PLAYERS_PER_SESSION: u64 = 64;
-/// One holder's calls to the leader at a time, so that it cannot delay the renewals of all.
-const HOLDER_CALLS_MAX: usize = 6;
 
 /// A session's grant. Keep it for as long as the session is open.
 pub struct Ticket {
@@ -111,12 +103,24 @@ impl Drop for Ticket {
     }
 }
 
+/// Frees the slot of a client that leaves before the leader has answered.
+struct Unanswered<'a> {
+    tickets: &'a Tickets,
+    lease: Option<Lease>,
+}
+
+impl Drop for Unanswered<'_> {
+    fn drop(&mut self) {
+        self.tickets.release(self.lease);
+    }
+}
+
 /// An HLS player whose sessions are counted.
 struct Player {
     lease: Lease,
     seen: Instant,
-    /// When the leader was last asked about it.
-    renewed: Option<Instant>,
+    /// The leader has granted its lease since it last was idle.
+    is_confirmed: bool,
     is_refused: bool,
 }
 
@@ -127,17 +131,12 @@ impl Expiring for Player {
 }
 
 pub(crate) struct Tickets {
-    identifier: Arc<Identifier>,
     pub(crate) revoked: ArcSwap<Revoked>,
     /// Bounded by `[limits] sessions` and `downloads`, and `[rooms] listeners`.
     open: DashMap<SessionId, Arc<Entry>>,
     viewers: Quota,
     players: Table<u64, Player>,
-    calls: Turns,
-    released: Mutex<Vec<Lease>>,
-    has_released: Notify,
-    /// Used while this node is the leader.
-    leases: Mutex<Leases>,
+    pub(crate) leases: Arc<Leases>,
 }
 
 impl Tickets {
@@ -147,15 +146,11 @@ impl Tickets {
 
     pub(crate) fn new(identifier: Arc<Identifier>) -> Self {
         Self {
-            identifier,
             revoked: ArcSwap::default(),
             open: DashMap::new(),
             players: Table::new("players", PLAYERS_MAX),
             viewers: Quota::default(),
-            calls: Turns::new(HOLDER_CALLS_MAX),
-            released: Mutex::default(),
-            has_released: Notify::new(),
-            leases: Mutex::default(),
+            leases: Leases::new(identifier),
         }
     }
 
@@ -243,8 +238,7 @@ impl Tickets {
 
     fn release(&self, lease: Option<Lease>) {
         if let Some(lease) = lease {
-            self.released.lock().push(lease);
-            self.has_released.notify_one();
+            self.leases.end(lease);
         }
     }
 
@@ -270,41 +264,44 @@ impl Tickets {
 
     /// Takes one of the holder's slots.
     pub(crate) async fn acquire(&self, lease: Lease) -> Result<(), Refusal> {
-        let update = || LeaseUpdate { acquire: Some(lease), ..LeaseUpdate::default() };
-        if self.is_granted(lease, update()).await? {
+        if self.start(lease).await? {
             return Ok(());
         }
         tokio::time::sleep(RELEASE_DELAY).await;
-        let is_granted = self.is_granted(lease, update()).await?;
-        if is_granted { Ok(()) } else { Err(too_many_sessions(lease.max)) }
+        if self.start(lease).await? { Ok(()) } else { Err(too_many_sessions(lease.max)) }
+    }
+
+    async fn start(&self, lease: Lease) -> Result<bool, Refusal> {
+        let mut unanswered = Unanswered { tickets: self, lease: Some(lease) };
+        let outcome = self.leases.ask(Step::Start, lease).await;
+        unanswered.lease = None;
+        Ok(outcome? != Outcome::Refused)
     }
 
     /// The session that the lease's address has of its holder.
     pub(crate) async fn find_session(&self, lease: Lease) -> Result<Option<u64>, Refusal> {
-        let _turn = self.calls.wait(ClientId::Subject(lease.holder)).await;
-        Ok(self.send(LeaseUpdate { find: Some(lease), ..LeaseUpdate::default() }).await?.pop())
+        match self.leases.ask(Step::Find, lease).await? {
+            Outcome::Found(session) => Ok(Some(session)),
+            Outcome::Done | Outcome::Refused => Ok(None),
+        }
     }
 
     /// Refuses if other addresses have all of the holder's slots.
     pub(crate) async fn probe(&self, lease: Lease) -> Result<(), Refusal> {
-        let update = LeaseUpdate { probe: Some(lease), ..LeaseUpdate::default() };
-        let is_granted = self.is_granted(lease, update).await?;
-        if is_granted { Ok(()) } else { Err(too_many_sessions(lease.max)) }
-    }
-
-    /// Sends an update that is about `lease` alone.
-    async fn is_granted(&self, lease: Lease, update: LeaseUpdate) -> Result<bool, Refusal> {
-        let _turn = self.calls.wait(ClientId::Subject(lease.holder)).await;
-        Ok(self.send(update).await?.is_empty())
+        match self.leases.ask(Step::Probe, lease).await? {
+            Outcome::Refused => Err(too_many_sessions(lease.max)),
+            Outcome::Done | Outcome::Found(_) => Ok(()),
+        }
     }
 
     /// Keeps an HLS player's lease alive, and refuses a player that has lost it.
     pub(crate) fn note_player(&self, lease: Lease) -> Result<(), Refusal> {
-        let now = Instant::now();
-        let new = || Player { lease, seen: now, renewed: None, is_refused: false };
+        let now = now();
+        let new = || Player { lease, seen: now, is_confirmed: false, is_refused: false };
         let entries_max = u64::from(lease.max) * PLAYERS_PER_SESSION;
         let owner = Owner { client: ClientId::Subject(lease.holder), entries_max };
         let is_refused = self.players.with(lease.session, owner, now, new, |player| {
+            player.is_confirmed &= now < player.seen + LIFETIME;
             player.seen = now;
             player.is_refused
         });
@@ -318,58 +315,21 @@ impl Tickets {
         }
     }
 
-    /// Renews a noted player's lease now, unless it is known to hold.
+    /// Asks the leader about a noted player's lease now, unless it is known to hold.
     pub(crate) async fn confirm_player(&self, lease: Lease) -> Result<(), Refusal> {
-        let renewed = self.players.entries.get(&lease.session).and_then(|row| row.value.renewed);
-        if renewed.is_some_and(|at| at.elapsed() < LIFETIME) {
+        if self.players.entries.get(&lease.session).is_some_and(|row| row.value.is_confirmed) {
             return Ok(());
         }
-        let update = LeaseUpdate { renew: vec![lease], ..LeaseUpdate::default() };
-        let is_granted = self.is_granted(lease, update).await?;
-        self.note_renewal(lease, is_granted);
+        let is_granted = self.leases.ask(Step::Keep, lease).await? != Outcome::Refused;
+        self.note_verdict(lease.session, is_granted);
         if is_granted { Ok(()) } else { Err(too_many_sessions(lease.max)) }
     }
 
-    fn note_renewal(&self, lease: Lease, is_granted: bool) {
-        if let Some(mut row) = self.players.entries.get_mut(&lease.session) {
+    fn note_verdict(&self, session: u64, is_granted: bool) {
+        if let Some(mut row) = self.players.entries.get_mut(&session) {
             row.value.is_refused = !is_granted;
-            row.value.renewed = Some(Instant::now());
+            row.value.is_confirmed = is_granted;
         }
-    }
-
-    /// Applies a node's update on the leader.
-    pub(crate) fn apply(&self, node: u64, update: &LeaseUpdate) -> Vec<u64> {
-        let is_serving = |node| self.identifier.backend.get().is_none_or(|it| it.is_serving(node));
-        self.leases.lock().update(node, update, is_serving, Instant::now())
-    }
-
-    /// Sends an update to the leader, and returns the refused sessions. Without a leader nobody is
-    /// refused: the next renewals end the surplus. An unreadable answer is logged, and refuses.
-    async fn send(&self, update: LeaseUpdate) -> Result<Vec<u64>, Refusal> {
-        static UNREADABLE: LogLimit = LogLimit::new();
-        let Some(backend) = self.identifier.backend.get() else {
-            return Ok(self.apply(0, &update));
-        };
-        let count_failure = || metrics::counter!("headwater_access_uncounted_total").increment(1);
-        let answer = match backend.ask_leader(Call::Leases(update).encode()).await {
-            Ok(answer) => answer,
-            Err(error) => {
-                count_failure();
-                tracing::debug!(error, "cannot count sessions at the leader");
-                return Ok(Vec::new());
-            }
-        };
-        serde_json::from_slice(&answer).map_err(|error| {
-            count_failure();
-            if UNREADABLE.may_log() {
-                tracing::error!(
-                    %error,
-                    "cannot read the leader's count of sessions, so tokens with max_sessions are \
-                     refused: run the same release on all nodes"
-                );
-            }
-            Reason::Unavailable.because("this node cannot count the token's sessions: use another")
-        })
     }
 
     /// Ends sessions whose grant has ended.
@@ -399,48 +359,49 @@ impl Tickets {
         }
     }
 
-    /// Releases the leases of closed sessions at once, and renews the others regularly.
+    /// Keeps the leader's leases in step with this node's sessions, and ends those that it refuses.
     pub(crate) async fn keep_leases(&self) {
-        let mut renewed = Instant::now();
-        loop {
-            let due = tokio::time::timeout_at(
-                (renewed + RENEW_INTERVAL).into(),
-                self.has_released.notified(),
-            );
-            // Either is a reason to go on.
-            let _ = due.await;
-            let released = std::mem::take(&mut *self.released.lock());
-            for release in released.chunks(LEASES_PER_CALL) {
-                let update = LeaseUpdate { release: release.to_vec(), ..LeaseUpdate::default() };
-                // A failure is logged, and the leases then run out.
-                let _ = self.send(update).await;
+        let review = async {
+            loop {
+                headwater_media::tick::next(REVIEW_INTERVAL).await;
+                self.leases.review(self.counted_sessions(now())).await;
             }
-            if renewed.elapsed() >= RENEW_INTERVAL {
-                self.renew(std::mem::replace(&mut renewed, Instant::now())).await;
+        };
+        let enforce = async {
+            loop {
+                self.enforce(&self.leases.take_verdicts().await);
             }
-        }
+        };
+        tokio::join!(review, enforce);
     }
 
-    /// Renews the leases of open sessions, and of the players seen `since`.
-    async fn renew(&self, since: Instant) {
-        self.leases.lock().sweep(Instant::now());
-        let mut leases: Vec<_> =
-            self.open.iter().filter_map(|entry| entry.term.lock().lease).collect();
-        let active = self.players.entries.iter().filter(|row| row.value.seen >= since);
-        leases.extend(active.map(|row| row.value.lease));
-        for renew in leases.chunks(LEASES_PER_CALL) {
-            let update = LeaseUpdate { renew: renew.to_vec(), ..LeaseUpdate::default() };
-            // Without a verdict, each session stays allowed or refused as it was.
-            let Ok(refused) = self.send(update).await else { continue };
-            let refused: HashSet<_> = refused.into_iter().collect();
-            for lease in renew {
-                self.note_renewal(*lease, !refused.contains(&lease.session));
-            }
-            self.end_if(|entry| {
-                let lost = entry.term.lock().lease.filter(|lease| refused.contains(&lease.session));
-                lost.map(|lease| too_many_sessions(lease.max))
-            });
+    /// The leases of open sessions and of active players, by session.
+    fn counted_sessions(&self, now: Instant) -> BTreeMap<u64, Lease> {
+        let is_active = |player: &Player| {
+            // A refused player asks for a slot only while it really sends requests.
+            let patience = if player.is_refused { 2 * REVIEW_INTERVAL } else { LIFETIME };
+            now < player.seen + patience
+        };
+        let players = self.players.entries.iter().filter(|row| is_active(&row.value));
+        let open = self.open.iter().filter(|entry| entry.cause.get().is_none());
+        let open = open.filter_map(|entry| entry.term.lock().lease);
+        let leases = players.map(|row| row.value.lease).chain(open);
+        leases.map(|lease| (lease.session, lease)).collect()
+    }
+
+    /// `verdicts` says for some sessions whether they may go on.
+    fn enforce(&self, verdicts: &BTreeMap<u64, bool>) {
+        for (session, is_granted) in verdicts {
+            self.note_verdict(*session, *is_granted);
         }
+        if verdicts.values().all(|is_granted| *is_granted) {
+            return;
+        }
+        self.end_if(|entry| {
+            let lease = entry.term.lock().lease?;
+            let is_refused = verdicts.get(&lease.session) == Some(&false);
+            is_refused.then(|| too_many_sessions(lease.max))
+        });
     }
 }
 

@@ -59,4 +59,8 @@ impl Backend for Services {
     fn is_serving(&self, _: u64) -> bool {
         true
     }
+
+    fn origin_takes_batches(&self) -> bool {
+        true
+    }
 }
