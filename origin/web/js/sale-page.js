@@ -41,7 +41,8 @@ export function joinSale(page) {
   const player = page === 'board' ? undefined : addPlayer({ ...attributes, src: null, dvr: '0' });
   const { src, token, servers } = attributes;
   const name = query.get('name') ?? (page === 'sale' && !token ? guestName() : null);
-  const room = new Room({ src, token, name, player, servers: servers?.split(','), immediate: IMMEDIATE });
+  const connection = { src, token, name, servers: servers?.split(',') };
+  const room = new Room({ ...connection, player, immediate: IMMEDIATE, lots: 'current' });
   // For tests and for debugging in the console.
   window.headwater = { page, stream, players: player ? [{ element: player }] : [], room };
   showConnection(room, page === 'sale');

@@ -15,9 +15,9 @@ export class SaleState {
    * @type {SaleNotice | null}
    */
   notice = null;
-  /** Whether the catalogue has arrived. Open lots and the current one come before it. */
+  /** Whether the catalogue has arrived. Only the current lot comes before it. */
   hasCatalogue = false;
-  /** Whether the terms and the open lots have arrived. */
+  /** Whether the terms have arrived, and the current lot if that is open. */
   isSynced = false;
   /** @type {Map<string, Lot>} */
   #lots = new Map();
@@ -120,7 +120,7 @@ export class SaleState {
     this.#isPaintDue = true;
     requestAnimationFrame(() => {
       this.#isPaintDue = false;
-      const lacksCurrent = Boolean(this.terms?.current) && !this.current && !this.hasCatalogue;
+      const lacksCurrent = Boolean(this.terms) && !this.current && !this.hasCatalogue;
       const canShow = this.isSynced ? !lacksCurrent : this.current?.state === 'open';
       if (!canShow) return;
       for (const view of this.#views) view();
@@ -180,7 +180,7 @@ export class SaleState {
     this.repaint();
   }
 
-  /** Fetches the current lot if it is missing: a new listener is sent only the open lots. */
+  /** Fetches the current lot if it is missing: a new listener is sent it only while it is open. */
   #fetchCurrent() {
     if (this.terms?.current && !this.current) this.refresh(this.terms.current);
   }

@@ -201,7 +201,9 @@ export class RoomLink {
    */
   async #listen(url, signal) {
     if (!this.#isSynced && this.#cursor !== null) this.#receive({ kind: 'gap', cursor: '', time: this.time });
-    const socket = new WebSocket(withQuery(url.replace(/^http/, 'ws'), { after: this.#cursor }));
+    const socket = new WebSocket(
+      withQuery(url.replace(/^http/, 'ws'), { after: this.#cursor, lots: this.#options.lots }),
+    );
     const ended = new AbortController();
     this.#socketEnded = ended;
     let code = 0;

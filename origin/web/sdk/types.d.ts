@@ -349,6 +349,8 @@ export interface RoomOptions {
   player?: EventTarget & { state: PlayerState; mediaTime: number | null; replay?(options: ReplayOptions): unknown };
   /** Whether that player shows the director's replays; by default it does. */
   replays?: boolean;
+  /** With `current`, a new listener gets only a sale's current lot, and reads the others from the catalogue. */
+  lots?: 'current';
   /** The kinds that do not wait; by default `lot`, `bid`, `slow-mode` and those of a sale. */
   immediate?: string[];
 }
@@ -389,7 +391,9 @@ export interface Receipt extends RoomMessage {
   accepted: boolean;
   reason?: string;
   detail?: string;
-  /** An accepted bid's or vote's place in the log. */
+  /** Milliseconds after which a text that was refused as `too-many` may be sent again. */
+  retry_after?: number;
+  /** An accepted bid's or vote's place in the log. A vote in a counted poll has none. */
   seq?: number;
   hash?: string;
   /** A compact JWS over `room`, `seq` and `hash`. */

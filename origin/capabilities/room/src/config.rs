@@ -24,6 +24,9 @@ section! {
         subject_rate: u32 = 10;
         /// Messages per second and client address. 0: no limit.
         address_rate: u32 = 200;
+        /// Chat messages and questions per second in one room, in the whole cluster. The excess is refused
+        /// with a time to wait. Origins apply it. 0: no limit.
+        chat_rate: u32 = 50;
         /// URL of your word filter, which is asked about each chat message and question.
         filter: Option<HttpUrl> = None;
         /// Patterns of the streams in whose rooms clients without credentials may chat and bid under any

@@ -39,6 +39,14 @@ pub(crate) enum Effect {
     Deletes(Position),
 }
 
+/// Which lots of a sale a new listener gets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Lots {
+    Open,
+    /// It reads the others from the catalogue.
+    Current,
+}
+
 /// A broadcast message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Message {
@@ -56,10 +64,13 @@ impl Message {
         matches!(&self.effect, Effect::State(topic) if topic.starts_with(DELETION))
     }
 
+    fn is_of_sale_lot(&self) -> bool {
+        matches!(&self.effect, Effect::State(topic) if topic.starts_with(SALE_LOT))
+    }
+
     /// It is about a lot of a sale that is not open. New listeners find those in the catalogue.
     fn is_of_idle_lot(&self) -> bool {
-        matches!(&self.effect, Effect::State(topic) if topic.starts_with(SALE_LOT))
-            && !self.text.contains(r#""state":"open""#)
+        self.is_of_sale_lot() && !self.text.contains(r#""state":"open""#)
     }
 }
 
@@ -234,8 +245,17 @@ impl Feed {
 
     /// For a new listener: the state of every topic, and recent history.
     pub(crate) fn introduction(&self) -> Vec<Arc<Message>> {
+        self.introduction_with(Lots::Open)
+    }
+
+    pub(crate) fn introduction_with(&self, lots: Lots) -> Vec<Arc<Message>> {
+        let current = self.current_of_sale().last().map(|message| message.cursor.position);
         let mut recent = 0;
         let is_wanted = |message: &&Arc<Message>| {
+            let is_other_lot = message.is_of_sale_lot() && Some(message.cursor.position) != current;
+            if lots == Lots::Current && is_other_lot {
+                return false;
+            }
             let is_of_earlier_sale = message.is_entry && message.cursor.seq < self.sale_first_seq;
             let is_history = message.effect == Effect::History && !is_of_earlier_sale;
             recent += usize::from(is_history);

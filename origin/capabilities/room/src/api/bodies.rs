@@ -92,6 +92,8 @@ pub(super) struct PollBody {
     /// From 2 to 20.
     #[schemars(with = "Vec<String>")]
     choices: Vec<Value>,
+    /// For a large audience: the log gets only the result, and votes get no signed receipt.
+    counted: Option<bool>,
 }
 
 impl PollBody {
@@ -108,7 +110,11 @@ impl PollBody {
             .iter()
             .map(|given| text(given, "choices", NAME_MAX * 2))
             .collect::<Result<_, _>>()?;
-        Ok(Action::PutPoll { poll, question: text(&self.question, "question", TEXT_MAX)?, choices })
+        let question = text(&self.question, "question", TEXT_MAX)?;
+        Ok(match self.counted {
+            Some(true) => Action::PutCountedPoll { poll, question, choices },
+            _ => Action::PutPoll { poll, question, choices },
+        })
     }
 }
 

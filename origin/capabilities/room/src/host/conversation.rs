@@ -1,18 +1,20 @@
 //! Decides what is not in the log: chat, questions, upvotes, reactions and replays.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
+use super::chat_rate::ChatRate;
 use super::outlet::Outlet;
+use super::writers::{RecentTexts, SlowMode, Upvoters};
 use crate::cursor::{Cursor, Position};
 use crate::entry::{Hash, Members};
 use crate::feed::{Effect, Feed, question_topic};
-use crate::message::{Denial, InstantReplay, Notice, Refused};
+use crate::message::{Declined, Denial, InstantReplay, Notice};
 use crate::rules::Room;
 
-/// Ids, upvotes and times of last messages that are remembered, each. Then they are forgotten at once.
-const REMEMBERED_MAX: usize = 50_000;
+/// Questions whose upvotes are sent in one flush. The others take their turns later.
+const UPVOTED_MAX: usize = 2;
 /// Different reactions in one count.
 const REACTIONS_MAX: usize = 32;
 
@@ -35,7 +37,7 @@ pub(crate) struct Author {
 }
 
 /// The cursor and the time of a post's message.
-pub(crate) type Posted = Result<(Cursor, u64), Refused>;
+pub(crate) type Posted = Result<(Cursor, u64), Declined>;
 
 /// A question's last message. A host of another release may have given it further members.
 #[derive(Serialize, Deserialize)]
@@ -47,18 +49,25 @@ struct Question {
 
 #[derive(Default)]
 pub(super) struct Conversation {
-    /// By a hash of author, id and text, so that a repeat is posted once.
-    posted: HashMap<u128, (Cursor, u64)>,
-    /// By author, for slow mode.
-    posted_at: HashMap<String, u64>,
-    upvoters: HashSet<u128>,
-    /// Counted since the last flush, as are the reactions.
-    upvotes: BTreeMap<Position, u64>,
+    /// So that a repeat is posted once.
+    texts: RecentTexts,
+    slow_mode: SlowMode,
+    pub(super) chat_rate: ChatRate,
+    upvoters: Upvoters,
+    /// Counted and not sent yet, in the order of the questions' turns.
+    upvotes: VecDeque<(Position, u64)>,
+    /// Counted since the last flush.
     reactions: BTreeMap<String, u64>,
 }
 
 impl Conversation {
-    pub(super) fn post(&mut self, outlet: &mut Outlet, room: Option<&Room>, post: Post) -> Posted {
+    pub(super) fn post(
+        &mut self,
+        outlet: &mut Outlet,
+        room: Option<&Room>,
+        post: Post,
+        chat_rate: u32,
+    ) -> Posted {
         if let Post::Text { author, .. } | Post::Upvote { author, .. } = &post
             && let Some((room, subject)) = room.zip(author.subject.as_ref())
             && room.bans.contains(subject)
@@ -68,15 +77,13 @@ impl Conversation {
         match post {
             Post::Text { author, id, text, is_question } => {
                 let key = Hash::key(&[&author.key, &id, &text]);
-                if let Some(posted) = self.posted.get(&key) {
-                    return Ok(*posted);
+                if let Some(posted) = self.texts.get(key) {
+                    return Ok(posted);
                 }
-                self.keep_slow_mode(&author, room.map_or(0, |room| room.slow_mode_ms), outlet.now)?;
+                let interval_ms = room.map_or(0, |room| room.slow_mode_ms);
+                self.admit(&author, interval_ms, chat_rate, outlet.now)?;
                 let cursor = send_text(outlet, &author, &id, &text, is_question);
-                if self.posted.len() >= REMEMBERED_MAX {
-                    self.posted.clear();
-                }
-                self.posted.insert(key, (cursor, outlet.now));
+                self.texts.insert(key, (cursor, outlet.now));
                 return Ok((cursor, outlet.now));
             }
             Post::Upvote { author, question } => self.upvote(outlet.feed, &author, question)?,
@@ -91,44 +98,45 @@ impl Conversation {
         Ok((outlet.feed.newest, outlet.now))
     }
 
-    fn keep_slow_mode(
+    /// Applies slow mode and the room's rate. A text that one of them refuses counts for neither.
+    fn admit(
         &mut self,
         author: &Author,
         interval_ms: u64,
+        chat_rate: u32,
         now: u64,
     ) -> Result<(), Denial> {
-        if interval_ms == 0 || author.is_moderator {
+        if author.is_moderator {
             return Ok(());
         }
-        // A post lies in the future if the clock was set back.
-        let recent = self.posted_at.get(&author.key).filter(|at| at.abs_diff(now) < interval_ms);
-        let allowed_at = recent.map_or(0, |at| at.saturating_add(interval_ms));
-        if now < allowed_at {
-            let seconds = (allowed_at - now).div_ceil(1_000);
-            return Err(Denial::SlowMode { seconds });
+        self.slow_mode.check(&author.key, interval_ms, now)?;
+        self.chat_rate.take(chat_rate, now).map_err(|wait_ms| Denial::ChatRate { wait_ms })?;
+        if interval_ms > 0 {
+            self.slow_mode.note(&author.key, now);
         }
-        if self.posted_at.len() >= REMEMBERED_MAX {
-            self.posted_at.clear();
-        }
-        self.posted_at.insert(author.key.clone(), now);
         Ok(())
     }
 
     fn upvote(&mut self, feed: &Feed, author: &Author, question: Cursor) -> Result<(), Denial> {
-        let topic = question_topic(question.position);
-        feed.state_of(&topic).ok_or(Denial::NoSuchMessage)?;
-        if self.upvoters.len() >= REMEMBERED_MAX {
-            self.upvoters.clear();
+        let question = question.position;
+        let is_shown = |question| feed.state_of(&question_topic(question)).is_some();
+        if !is_shown(question) {
+            return Err(Denial::NoSuchMessage);
         }
-        if self.upvoters.insert(Hash::key(&[&author.key, &topic])) {
-            *self.upvotes.entry(question.position).or_default() += 1;
+        if self.upvoters.insert(question, &author.key, is_shown)? {
+            match self.upvotes.iter_mut().find(|(waiting, _)| *waiting == question) {
+                Some((_, more)) => *more += 1,
+                None => self.upvotes.push_back((question, 1)),
+            }
         }
         Ok(())
     }
 
-    /// Sends the reactions and upvotes that were counted.
-    pub(super) fn flush(&mut self, outlet: &mut Outlet) {
-        for (position, more) in std::mem::take(&mut self.upvotes) {
+    /// Sends the reactions and some of the upvotes that were counted. Returns whether more wait.
+    pub(super) fn flush(&mut self, outlet: &mut Outlet) -> bool {
+        self.upvotes.retain(|(at, _)| outlet.feed.state_of(&question_topic(*at)).is_some());
+        let due = self.upvotes.len().min(UPVOTED_MAX);
+        for (position, more) in self.upvotes.drain(..due) {
             let topic = question_topic(position);
             let Some(message) = outlet.feed.state_of(&topic) else { continue };
             let Ok(mut question) = serde_json::from_str::<Question>(&message.text) else {
@@ -141,6 +149,7 @@ impl Conversation {
             let counts = std::mem::take(&mut self.reactions);
             outlet.send(Effect::Passing, &Notice::Reactions { counts });
         }
+        !self.upvotes.is_empty()
     }
 }
 

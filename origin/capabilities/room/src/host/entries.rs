@@ -1,21 +1,47 @@
 //! Sends the new entries of a room's log, and then the states that they have changed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde_json::Value;
 
+use super::Tally;
 use super::outlet::Outlet;
 use super::sale::SaleProgress;
 use crate::chain;
 use crate::entry::Head;
 use crate::feed::Effect;
 use crate::outline::{Kind, Outline};
-use crate::rules::{Room, RoomEntry, SaleRoom};
+use crate::rules::{PollView, Room, RoomEntry, Rooms};
 
 /// How far back in the log a new host begins: as much as a feed holds.
 const REPLAYED_BYTES: u64 = 1 << 20;
+/// The least time between two messages with new sums of a room's polls.
+const VOTES_INTERVAL_MS: u64 = 100;
 const SLOW_MODE_TOPIC: &str = "slow-mode";
 const PRODUCT_TOPIC: &str = "product";
+
+/// Where the states of a room come from.
+pub(super) struct Source<'a> {
+    pub(super) rooms: &'a Rooms,
+    pub(super) name: &'a str,
+    pub(super) room: &'a Room,
+    pub(super) tallies: &'a BTreeMap<String, Tally>,
+}
+
+impl Source<'_> {
+    /// `None` also while a counted poll's votes are being collected, since its sums would go back.
+    fn poll<'a>(&'a self, name: &'a str) -> Option<PollView<'a>> {
+        let mut view = self.room.polls.get(name)?.view(name);
+        let Some((poll, counting)) = self.rooms.counted_poll(self.name, name) else {
+            return Some(view);
+        };
+        view.counted = true;
+        if poll.is_open() && counting.term > 0 {
+            view.votes.clone_from(&self.tallies.get(name)?.votes);
+        }
+        Some(view)
+    }
+}
 
 /// How much of a log a host has sent.
 #[derive(Default)]
@@ -26,6 +52,9 @@ pub(crate) struct LogProgress {
     is_mid_line: bool,
     /// The topics whose state has changed since it was sent; `None` for all.
     outdated: Option<BTreeSet<String>>,
+    /// The polls with votes that are not sent yet, in the order of their turns.
+    voted: VecDeque<String>,
+    votes_sent_at: u64,
     sale: SaleProgress,
 }
 
@@ -97,7 +126,7 @@ impl LogProgress {
             Kind::Ban | Kind::Retraction | Kind::Other => None,
             // Listeners learn only the sums of the votes.
             Kind::Vote => {
-                self.note_outdated(topic);
+                self.note_votes(entry.poll?);
                 None
             }
             // Nodes that followed another host may lack it. Listeners skip what they have.
@@ -108,6 +137,7 @@ impl LogProgress {
             }
             Kind::Lot | Kind::Poll | Kind::SlowMode | Kind::Product => {
                 let topic = topic?;
+                self.voted.retain(|poll| Some(poll.as_str()) != entry.poll);
                 if let Some(outdated) = &mut self.outdated {
                     outdated.remove(&topic);
                 }
@@ -122,22 +152,44 @@ impl LogProgress {
         }
     }
 
+    /// Has a poll's sums sent in its turn.
+    pub(crate) fn note_votes(&mut self, poll: &str) {
+        if !self.voted.iter().any(|known| known == poll) {
+            self.voted.push_back(poll.to_owned());
+        }
+    }
+
+    pub(crate) fn has_unsent_votes(&self) -> bool {
+        !self.voted.is_empty()
+    }
+
     /// Sends the states that entries have changed, once all of the room's entries are sent.
-    pub(super) fn send_states(
-        &mut self,
-        outlet: &mut Outlet,
-        room: &Room,
-        sale: Option<&SaleRoom>,
-    ) {
-        if self.offset != Some(room.head.bytes) || room.head.seq < outlet.feed.newest.seq {
+    pub(super) fn send_states(&mut self, outlet: &mut Outlet, source: &Source) {
+        let head = source.room.head;
+        if self.offset != Some(head.bytes) || head.seq < outlet.feed.newest.seq {
             return;
         }
         match self.outdated.replace(BTreeSet::new()) {
             Some(outdated) if outdated.is_empty() => {}
-            outdated => send_room_states(outlet, room, outdated),
+            Some(outdated) => send_room_states(outlet, source, Some(outdated)),
+            None => {
+                self.voted.clear();
+                send_room_states(outlet, source, None);
+            }
         }
-        if let Some(sale) = sale {
-            self.sale.send(outlet, sale, room.head.seq);
+        self.send_votes(outlet, source);
+        if let Some(sale) = source.rooms.sale(source.name) {
+            self.sale.send(outlet, sale, head.seq);
+        }
+    }
+
+    fn send_votes(&mut self, outlet: &mut Outlet, source: &Source) {
+        if self.votes_sent_at.abs_diff(outlet.now) >= VOTES_INTERVAL_MS
+            && let Some(name) = self.voted.pop_front()
+            && let Some(view) = source.poll(&name)
+        {
+            self.votes_sent_at = outlet.now;
+            outlet.send(Effect::State(poll_topic(&name)), &view);
         }
     }
 }
@@ -149,7 +201,8 @@ fn effect_in_sale(entry: &Outline, is_repeat: bool) -> Option<Effect> {
 }
 
 /// Sends the states of the `outdated` topics, or of all.
-fn send_room_states(outlet: &mut Outlet, room: &Room, outdated: Option<BTreeSet<String>>) {
+fn send_room_states(outlet: &mut Outlet, source: &Source, outdated: Option<BTreeSet<String>>) {
+    let room = source.room;
     let mut send = |topic: String, state: RoomEntry| {
         if outdated.as_ref().is_none_or(|topics| topics.contains(&topic)) {
             outlet.send(Effect::State(topic), &state);
@@ -158,8 +211,10 @@ fn send_room_states(outlet: &mut Outlet, room: &Room, outdated: Option<BTreeSet<
     for (name, lot) in &room.lots {
         send(lot_topic(name), lot.entry(name));
     }
-    for (name, poll) in &room.polls {
-        send(poll_topic(name), poll.entry(name));
+    for name in room.polls.keys() {
+        if let Some(view) = source.poll(name) {
+            send(poll_topic(name), RoomEntry::Poll(view));
+        }
     }
     if room.slow_mode_ms > 0 {
         send(SLOW_MODE_TOPIC.to_owned(), room.slow_mode_entry());
@@ -173,7 +228,7 @@ fn lot_topic(name: &str) -> String {
     format!("lot/{name}")
 }
 
-fn poll_topic(name: &str) -> String {
+pub(crate) fn poll_topic(name: &str) -> String {
     format!("poll/{name}")
 }
 

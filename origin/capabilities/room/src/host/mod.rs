@@ -1,25 +1,35 @@
 //! What a room's host decides: it numbers the log's entries, chat, questions and counts into one feed.
 
+mod chat_rate;
 mod conversation;
 mod entries;
 mod outlet;
 mod sale;
+mod tally;
+mod writers;
 
+use std::collections::BTreeMap;
+
+pub(crate) use self::chat_rate::Demand;
 use self::conversation::Conversation;
 pub(crate) use self::conversation::{Author, Post, Posted, count_reaction};
-use self::entries::LogProgress;
+pub(crate) use self::entries::poll_topic;
+use self::entries::{LogProgress, Source};
 use self::outlet::Outlet;
+pub(crate) use self::tally::{Ballot, Mark, Tally};
 use crate::cursor::Position;
 use crate::entry::Head;
 use crate::feed::{Effect, Feed, deletion_topic};
 use crate::message::Notice;
-use crate::rules::{Room, SaleRoom};
+use crate::rules::{Room, Rooms};
 
 pub(crate) struct Host {
     /// Of its last message.
     last: Position,
     pub(crate) log: LogProgress,
     conversation: Conversation,
+    /// Of the open polls that this host counts, by name.
+    pub(crate) tallies: BTreeMap<String, Tally>,
 }
 
 impl Host {
@@ -30,7 +40,8 @@ impl Host {
     }
 
     fn after(last: Position) -> Self {
-        Self { last, log: LogProgress::default(), conversation: Conversation::default() }
+        let (log, conversation, tallies) = Default::default();
+        Self { last, log, conversation, tallies }
     }
 
     pub(crate) fn run(&self) -> u64 {
@@ -58,14 +69,14 @@ impl Host {
     }
 
     /// Sends the lots, polls and standings that have changed, once all of the room's entries are sent.
-    pub(crate) fn send_states(
-        &mut self,
-        feed: &mut Feed,
-        room: &Room,
-        sale: Option<&SaleRoom>,
-        now: u64,
-    ) {
-        self.log.send_states(&mut Outlet { last: &mut self.last, feed, now }, room, sale);
+    pub(crate) fn send_states(&mut self, feed: &mut Feed, rooms: &Rooms, name: &str, now: u64) {
+        self.tallies.retain(|poll, tally| {
+            let counted = rooms.counted_poll(name, poll);
+            counted.is_some_and(|(poll, _)| poll.is_open() && poll.opened_at() == tally.opened_at)
+        });
+        let Some(room) = rooms.room(name) else { return };
+        let source = Source { rooms, name, room, tallies: &self.tallies };
+        self.log.send_states(&mut Outlet { last: &mut self.last, feed, now }, &source);
     }
 
     /// Decides a post.
@@ -74,14 +85,26 @@ impl Host {
         feed: &mut Feed,
         room: Option<&Room>,
         post: Post,
-        now: u64,
+        (chat_rate, now): (u32, u64),
     ) -> Posted {
-        self.conversation.post(&mut Outlet { last: &mut self.last, feed, now }, room, post)
+        let outlet = &mut Outlet { last: &mut self.last, feed, now };
+        self.conversation.post(outlet, room, post, chat_rate)
     }
 
-    /// Sends the reactions and upvotes that were counted.
-    pub(crate) fn flush(&mut self, feed: &mut Feed, now: u64) {
-        self.conversation.flush(&mut Outlet { last: &mut self.last, feed, now });
+    /// Notes how many texts a second a node is offered, and returns the sum of all.
+    pub(crate) fn hear_demand(
+        &mut self,
+        node: u64,
+        per_second: u32,
+        rate: u32,
+        now: u64,
+    ) -> Demand {
+        self.conversation.chat_rate.hear(node, per_second, rate, now)
+    }
+
+    /// Sends the reactions and some of the upvotes that were counted. Returns whether more wait.
+    pub(crate) fn flush(&mut self, feed: &mut Feed, now: u64) -> bool {
+        self.conversation.flush(&mut Outlet { last: &mut self.last, feed, now })
     }
 }
 

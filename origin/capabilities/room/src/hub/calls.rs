@@ -9,8 +9,9 @@ use serde::{Deserialize, Serialize};
 use super::failure::within;
 use super::feeds::{Interest, Watch};
 use super::logs::Trouble;
+use super::polls::{Ballots, PollId};
 use super::{Failure, Node, Query};
-use crate::host::Post;
+use crate::host::{Ballot, Post};
 use crate::rules::Operation;
 
 /// Above the time that an origin takes to give up on a commit.
@@ -33,9 +34,9 @@ pub(crate) enum Call {
     Introduction(StreamName),
     /// From a relay to an origin. Answered by a signed receipt or a refusal for each.
     Decide(Vec<Operation>),
-    /// To a host. Answered by the outcome of each.
+    /// From an older node to a host. Answered by the outcome of each.
     PostHere(Vec<(StreamName, Post)>),
-    /// To a parent. Answered by news, once there are any.
+    /// From or to an older node. Answered by news, once there are any.
     Watch(Watch),
     /// From an origin that becomes their host. Answered by the newest position of each.
     TakeOver(Vec<StreamName>),
@@ -53,6 +54,24 @@ pub(crate) enum Call {
     Sale { room: StreamName, query: Query, proof: Vec<u8> },
     /// To an origin. Answered by the JWK set of the receipts.
     Keys,
+    /// Like [`Self::PostHere`], with the time that a refused writer should wait.
+    Say(Vec<(StreamName, Post)>),
+    /// To a host: the texts a second that `node` is offered in each room. Answered by the demand for each.
+    ChatDemand { node: u64, rooms: Vec<(StreamName, u32)> },
+    /// Like [`Self::Watch`], from a child that ends a hold when it has to.
+    WatchLong(Watch),
+    /// To a parent, with a session. Its request is then answered at once.
+    EndHold(u64),
+    /// Many of [`Self::Sale`]. Answered by the same for each, or by `None` if that is too large.
+    Sales(Vec<(StreamName, Query, Vec<u8>)>),
+    /// To a host. Answered by a count for each poll.
+    Count(Ballots),
+    /// From a host to another origin, which keeps the ballots of the host's own voters.
+    KeepBallots { poll: PollId, term: u64, ballots: Vec<Ballot> },
+    /// From a poll's new host to every node. Answered by a page of the ballots that it has kept.
+    Recount { poll: PollId, term: u64, after: Option<u64> },
+    /// To a host. Answered by the receipt of the poll's result, or a refusal.
+    CloseCounted(PollId, Operation),
 }
 
 /// Asks `to`, or the origin that feeds this relay.

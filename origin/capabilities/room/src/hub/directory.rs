@@ -86,6 +86,7 @@ impl Directory {
         let room = rooms.room(name.as_str()).unwrap_or(&empty);
         let mut view = RoomView::of(room);
         view.room = Some(name.as_str());
+        view.mark_counted(|poll| rooms.counted_poll(name.as_str(), poll).is_some());
         view.sale = rooms.sale(name.as_str()).map(|room| room.sale.view());
         Ok((to_json(&view).to_string(), room.head.bytes))
     }

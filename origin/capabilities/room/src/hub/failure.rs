@@ -50,6 +50,10 @@ pub enum Failure {
     Stopping,
     #[error("too many messages are waiting on this node")]
     QueueFull,
+    #[error("this node keeps as many votes of open, counted polls as it can: close some polls")]
+    BallotBoxFull,
+    #[error("a poll has just ended")]
+    PollEnded,
     #[error("the rooms' logs cannot be written; see `headwater cluster status`")]
     Backlogged,
     #[error("no origin that is up has this room's whole log; see `headwater cluster status`")]

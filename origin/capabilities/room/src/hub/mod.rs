@@ -13,6 +13,7 @@ mod feeds;
 mod listeners;
 mod logs;
 mod node;
+mod polls;
 mod sales;
 #[cfg(test)]
 mod tests;
@@ -42,6 +43,7 @@ pub use self::logs::{LogFault, LogReader, Missing};
 pub use self::node::{Limits, Node, Settings};
 #[doc(hidden)]
 pub use self::node::{Placement, Vouched};
+use self::polls::Polls;
 use self::sales::Queries;
 pub(crate) use self::sales::{Clerk, PAGE_LOTS_MAX, Query};
 use crate::cursor::Cursor;
@@ -60,6 +62,8 @@ pub struct Hub {
     pub(crate) decisions: Arc<Decisions>,
     /// Keeps each open room's recent messages, and passes them between nodes.
     pub(crate) feeds: Arc<Feeds>,
+    /// Takes the votes of counted polls.
+    polls: Arc<Polls>,
     /// Counts listeners against their limits.
     shares: Arc<Shares>,
     /// Reads sales.
@@ -106,12 +110,14 @@ impl Hub {
             holdings: Holdings::new(&node, replica),
         });
         let committer = origin.as_ref().map(|origin| &origin.committer);
-        let decisions = Arc::new(Decisions::new(&node, committer));
         let feeds = Arc::new(Feeds::new(&node, committer));
+        let polls = Arc::new(Polls::new(&node, committer, &feeds));
+        let decisions = Arc::new(Decisions::new(&node, committer, &polls));
         Arc::new(Self {
             intake: Intake::new(&node, &decisions, &feeds),
             decisions,
             feeds,
+            polls,
             shares: Arc::new(Shares::new(&node)),
             queries: Queries::new(&node, replica),
             directory: Directory::new(&node, committer),
@@ -132,7 +138,7 @@ impl Hub {
                 origin.run(&self.feeds).await;
             }
         };
-        tokio::join!(Box::pin(as_origin), self.feeds.run());
+        tokio::join!(Box::pin(as_origin), self.feeds.run(), Box::pin(self.polls.run()));
     }
 
     /// Milliseconds since 1970.
@@ -201,7 +207,7 @@ impl Hub {
     /// # Errors
     /// There is no such message, or the room's host does not answer.
     pub async fn delete(&self, room: &StreamName, message: Cursor) -> Result<(), Refused> {
-        self.feeds.posts.send(room, Post::Delete(message)).await.map(drop)
+        self.feeds.posts.send(room, Post::Delete(message)).await.map(drop).map_err(Refused::from)
     }
 
     /// Deletes a room that has no open lot, with its log, on every origin. Without `force`, every
@@ -220,6 +226,7 @@ impl Hub {
     pub async fn describe(&self, room: &StreamName) -> Result<(Value, u64), String> {
         let described = self.directory.describe(room).await;
         let Description { mut state, log_bytes } = described.map_err(|why| why.to_string())?;
+        self.polls.add_sums(room, &mut state).await.map_err(|why| why.to_string())?;
         if state.get("sale").is_some()
             && let Some(lots) = state["lots"].as_array_mut()
         {

@@ -32,6 +32,8 @@ pub struct Limits {
     pub open_rooms: usize,
     /// Bytes of recent messages in all rooms. At the limit, the largest histories are shortened.
     pub history_bytes: usize,
+    /// Chat messages and questions a second in one room, in the whole cluster. 0: no limit.
+    pub chat_rate: u32,
 }
 
 impl Default for Limits {
@@ -42,6 +44,7 @@ impl Default for Limits {
             unwritten: 50_000,
             open_rooms: 100_000,
             history_bytes: 256 << 20,
+            chat_rate: 50,
         }
     }
 }
@@ -120,6 +123,11 @@ pub trait Node: Send + Sync + 'static {
     /// All origins, also those that are down.
     fn members(&self) -> BTreeSet<u64> {
         self.origins().into_iter().collect()
+    }
+
+    /// The origins and relays that are not down.
+    fn nodes(&self) -> Vec<u64> {
+        self.origins()
     }
 
     /// The cluster's leader, if this node knows it.

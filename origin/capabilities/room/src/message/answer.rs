@@ -5,7 +5,7 @@ use headwater_sale::to_json;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::{Reason, Refused};
+use super::{Declined, Reason};
 use crate::cursor::Cursor;
 use crate::rules::Receipt;
 use crate::signature::Signed;
@@ -31,7 +31,7 @@ pub(crate) enum Verdict {
         signed: Signed,
     },
     /// It was turned down before that, or its outcome is unknown.
-    Refused(Refused),
+    Refused(Declined),
 }
 
 impl Verdict {
@@ -39,7 +39,7 @@ impl Verdict {
     pub(crate) fn reason(&self) -> Option<&str> {
         match self {
             Self::Decided { signed, .. } => signed.receipt.outcome.err().map(|why| why.reason()),
-            Self::Refused(refused) => Some(&refused.reason),
+            Self::Refused(declined) => Some(&declined.refused.reason),
             _ => None,
         }
     }
@@ -91,6 +91,8 @@ struct Members<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    retry_after: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     rights: Option<&'a [&'static str]>,
     #[serde(skip_serializing_if = "Option::is_none")]
     room: Option<&'a str>,
@@ -106,6 +108,7 @@ impl<'a> Members<'a> {
         let mut members = Self { time: receipt.time, ..Self::default() };
         members.accepted = Some(receipt.outcome.is_ok());
         match receipt.outcome {
+            Ok(Receipt::UNLOGGED) => {}
             Ok((seq, hash)) => {
                 members.seq = Some(seq);
                 members.hash = Some(hash.to_string());
@@ -137,13 +140,15 @@ impl<'a> Members<'a> {
                 private: signed.private_members(),
                 ..Self::of_receipt(&signed.receipt)
             },
-            Verdict::Refused(refused) => {
+            Verdict::Refused(declined) => {
+                let refused = &declined.refused;
                 let is_unknown = refused.is(Reason::Unavailable);
                 Self {
                     kind: if is_unknown { Kind::Error } else { Kind::Receipt },
                     accepted: if is_unknown { None } else { Some(false) },
                     reason: Some(&refused.reason),
                     detail: Some(refused.detail.clone()),
+                    retry_after: declined.retry_after(),
                     ..accepted
                 }
             }
@@ -183,6 +188,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::message::Refused;
 
     fn text_of(verdict: Verdict) -> String {
         let answer = Answer { id: Some(json!(7)), cursor: Cursor::default(), time: 9, verdict };
@@ -192,7 +198,7 @@ mod tests {
 
     #[test]
     fn an_unknown_outcome_is_an_error_and_no_receipt() {
-        let text = text_of(Verdict::Refused(Refused::unreadable("why")));
+        let text = text_of(Verdict::Refused(Refused::unreadable("why").into()));
         let members = r#""detail":"why","id":7,"kind":"error","reason":"unavailable","time":9"#;
         assert_eq!(text, format!(r#"{{"cursor":"0-0-0",{members}}}"#));
     }

@@ -1,7 +1,7 @@
 //! Why a node turns a request down by itself. What the rules turn down is a
 //! [`Refusal`](crate::rules::Refusal).
 
-use super::{Reason, Refused};
+use super::{Declined, Reason, Refused, Wait};
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Denial {
@@ -28,8 +28,14 @@ pub(crate) enum Denial {
     AddressRate,
     #[error("too many messages from this subject ([rooms] subject_rate): slow down")]
     SubjectRate,
-    #[error("slow mode is on: wait {seconds} s")]
-    SlowMode { seconds: u64 },
+    #[error("slow mode is on: wait {} s", wait_ms.div_ceil(1_000))]
+    SlowMode { wait_ms: u64 },
+    #[error("slow mode holds {0} writers in a room at most: try again later")]
+    SlowModeFull(usize),
+    #[error("too many people are writing ([rooms] chat_rate): wait {} s", wait_ms.div_ceil(1_000))]
+    ChatRate { wait_ms: u64 },
+    #[error("a room's questions have {0} upvotes at most: delete some questions")]
+    UpvotesFull(usize),
     #[error("a node has listeners in {0} rooms ([rooms] open_rooms)")]
     OpenRooms(usize),
     #[error("this node has reached [rooms] listeners: use another")]
@@ -78,6 +84,9 @@ impl Denial {
             Self::AddressRate
             | Self::SubjectRate
             | Self::SlowMode { .. }
+            | Self::SlowModeFull(_)
+            | Self::ChatRate { .. }
+            | Self::UpvotesFull(_)
             | Self::OpenRooms(_)
             | Self::Listeners
             | Self::SubjectListeners
@@ -94,5 +103,16 @@ impl Denial {
 impl From<Denial> for Refused {
     fn from(denial: Denial) -> Self {
         Self::because(denial.reason(), denial.to_string())
+    }
+}
+
+impl From<Denial> for Declined {
+    fn from(denial: Denial) -> Self {
+        let wait = match denial {
+            Denial::SlowMode { wait_ms } => Some(Wait::SlowMode(wait_ms)),
+            Denial::ChatRate { wait_ms } => Some(Wait::ChatRate(wait_ms)),
+            _ => None,
+        };
+        Self { refused: denial.into(), wait }
     }
 }

@@ -11,8 +11,8 @@ pub(crate) use self::answer::{Answer, Verdict};
 pub(crate) use self::denial::Denial;
 pub(crate) use self::incoming::{Incoming, Offer, Renewal, Request};
 pub(crate) use self::notice::{InstantReplay, Notice, stamped};
-pub(crate) use self::refused::Reason;
 pub use self::refused::Refused;
+pub(crate) use self::refused::{Declined, Reason, Wait};
 pub(crate) use self::values::printable;
 pub use self::values::{integer, text};
 

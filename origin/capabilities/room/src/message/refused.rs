@@ -91,3 +91,35 @@ impl From<Refusal> for Refused {
         Self::new(refusal.reason(), refusal.to_string())
     }
 }
+
+/// A refusal that may name a time to wait.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Declined {
+    pub(crate) refused: Refused,
+    pub(crate) wait: Option<Wait>,
+}
+
+/// Why a writer has to wait, and for how many milliseconds.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) enum Wait {
+    SlowMode(u64),
+    ChatRate(u64),
+}
+
+impl Declined {
+    pub(crate) fn retry_after(&self) -> Option<u64> {
+        self.wait.map(|(Wait::SlowMode(wait_ms) | Wait::ChatRate(wait_ms))| wait_ms)
+    }
+}
+
+impl From<Refused> for Declined {
+    fn from(refused: Refused) -> Self {
+        Self { refused, wait: None }
+    }
+}
+
+impl From<Declined> for Refused {
+    fn from(declined: Declined) -> Self {
+        declined.refused
+    }
+}

@@ -13,7 +13,9 @@ use serde::{Deserialize, Serialize};
 use super::logs::{Logs, Unwritten};
 use crate::disk::{Disk as _, Folder, file_of};
 use crate::entry::Head;
-use crate::rules::{Effects, Extension, Rooms, Sales, SetBack, UnknownFormat, timing};
+use crate::rules::{
+    CountedPolls, Effects, Extension, Rooms, Sales, SetBack, UnknownFormat, timing,
+};
 
 const FORMAT: u8 = 2;
 const FORMAT_WITH_SALES: u8 = 3;
@@ -26,6 +28,8 @@ struct Named<'a> {
     sales: Cow<'a, Sales>,
     #[serde(default)]
     set_back: Cow<'a, SetBack>,
+    #[serde(default)]
+    counted_polls: Cow<'a, CountedPolls>,
 }
 
 pub(super) fn encode(rooms: &Rooms, unwritten: &Unwritten) -> Vec<u8> {
@@ -45,7 +49,12 @@ pub(super) fn encode(rooms: &Rooms, unwritten: &Unwritten) -> Vec<u8> {
 fn encode_with_names(rooms: &Rooms, unwritten: &Unwritten) -> Vec<u8> {
     let extension = rooms.extension().map(Cow::Borrowed);
     let set_back = Cow::Borrowed(&rooms.set_back);
-    let named = Named { extension, sales: Cow::Borrowed(rooms.sales()), set_back };
+    let named = Named {
+        extension,
+        sales: Cow::Borrowed(rooms.sales()),
+        set_back,
+        counted_polls: Cow::Borrowed(&rooms.counted),
+    };
     // Encoding into memory does not fail, and the keys of all maps are texts or numbers.
     let mut snapshot =
         postcard::to_stdvec(&(rooms, FORMAT_WITH_NAMES, unwritten)).unwrap_or_default();
@@ -67,9 +76,10 @@ pub(super) fn decode(snapshot: &[u8]) -> io::Result<(Rooms, Unwritten)> {
         [FORMAT_WITH_SALES, rest @ ..] => postcard::from_bytes(rest).map_err(io::Error::other)?,
         [FORMAT_WITH_NAMES, rest @ ..] => {
             let (unwritten, json) = postcard::take_from_bytes(rest).map_err(io::Error::other)?;
-            let Named { extension, sales, set_back } = serde_json::from_slice(json)?;
+            let Named { extension, sales, set_back, counted_polls } = serde_json::from_slice(json)?;
             rooms.has_newest_rules = true;
             rooms.set_back = set_back.into_owned();
+            rooms.counted = counted_polls.into_owned();
             ((extension.map(Cow::into_owned), unwritten), sales.into_owned())
         }
         _ => return Err(io::Error::new(io::ErrorKind::Unsupported, UnknownFormat)),

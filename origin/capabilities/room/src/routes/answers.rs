@@ -46,11 +46,12 @@ pub(super) fn response(answer: &Answer) -> Response {
     body["type"] = slug.into();
     body["title"] = title.into();
     body["status"] = status.as_u16().into();
+    let wait_ms = body["retry_after"].as_u64().unwrap_or(1);
     let mut response = (status, no_store, Json(body)).into_response();
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(PROBLEM_TYPE));
     if matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE) {
-        headers.insert(RETRY_AFTER, HeaderValue::from(1));
+        headers.insert(RETRY_AFTER, HeaderValue::from(wait_ms.div_ceil(1_000)));
     }
     response
 }

@@ -76,7 +76,7 @@ impl Listening {
                 Ok(fresh) => {
                     (Verdict::Renewed { rights: rights_of(&fresh) }, Some(Box::new(fresh)))
                 }
-                Err(refused) => (Verdict::Refused(refused), None),
+                Err(refused) => (Verdict::Refused(refused.into()), None),
             };
             (Answer { id, cursor, time: rooms.hub.now(), verdict }.to_text(), fresh)
         }

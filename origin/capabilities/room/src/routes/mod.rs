@@ -27,6 +27,7 @@ use http::request::Parts;
 
 use self::caller::Caller;
 use self::listening::Listening;
+use crate::feed::Lots;
 use crate::hub::{Listener, Visitor};
 use crate::message::Refused;
 use crate::service::RoomService;
@@ -105,8 +106,14 @@ impl<'a> Visit<'a> {
             .transpose()
             .map_err(|why| Refused::invalid(format!("after: {why}")))?;
         let visitor = self.caller.visitor(rooms, ticket.grant())?;
-        let listener = Listener::for_visitor(&rooms.hub, &visitor, after)
+        let first_lots = match params::query(self.parts, "lots").as_deref() {
+            None | Some("") => Lots::Open,
+            Some("current") => Lots::Current,
+            Some(_) => return Err(Refused::invalid("`lots` must be `current`, or left out").into()),
+        };
+        let mut listener = Listener::for_visitor(&rooms.hub, &visitor, after)
             .map_err(|denial| errors::limit_reached(denial.to_string(), 5))?;
+        listener.first_lots = first_lots;
         let caller = Arc::new(self.caller.of_session(ticket.session()));
         Ok(Listening {
             rooms: Arc::clone(rooms),

@@ -67,6 +67,7 @@ impl Applying<'_> {
                     self.effects.deleted.push(room.clone());
                 }
             }
+            Note::Counting { room, poll, next } => self.state.counted.begin_term(room, poll, *next),
             Note::Confirmed { .. } | Note::Interrupted | Note::Blocked(_) => {}
         }
     }
@@ -102,6 +103,10 @@ impl Applying<'_> {
         let outcome = decision.map(|written| (written.seq, written.hash));
         let bid = bid_in(action, decision.ok().and_then(|written| written.amount));
         let receipt = Receipt { time, outcome, bid };
+        // The operator's repeat must reach the host that counts now.
+        if matches!(action, Action::PollResult { .. }) && outcome.is_err() {
+            return receipt;
+        }
         let displaced = self.state.receipts.insert(key, asked, receipt.clone());
         if let Some(displaced) = displaced {
             self.state.set_back.forget_receipt(displaced);
@@ -122,7 +127,9 @@ impl Applying<'_> {
         let is_new = self.state.room(&operation.room).is_none();
         match operation.action {
             Action::Bid { .. } | Action::Vote { .. } if is_new => return Err(Refusal::NotOpen),
-            Action::CloseLot { .. } | Action::ClosePoll { .. } if is_new => {
+            Action::CloseLot { .. } | Action::ClosePoll { .. } | Action::PollResult { .. }
+                if is_new =>
+            {
                 return Err(Refusal::NotFound);
             }
             _ => self.check_slot_for(&operation.room)?,
@@ -142,11 +149,12 @@ impl Applying<'_> {
     }
 
     fn perform(&mut self, operation: &Operation) -> Decision {
-        let Rooms { rooms, sales, extension, time, .. } = self.state;
+        let Rooms { rooms, sales, extension, counted, time, .. } = self.state;
         let name = &operation.room;
         let room = rooms.entry(name.clone()).or_default();
         let seq = room.head.seq + 1;
         let mut entry = match extension {
+            _ if counted.concerns(operation) => counted.perform(room, operation, *time)?,
             Some(extension) => extension.perform(room, operation, *time)?,
             None => room.perform(operation, *time)?,
         };

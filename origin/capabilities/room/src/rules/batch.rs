@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::Operation;
+use super::{Counting, Operation};
 use crate::entry::Head;
 
 const FORMAT_WITH_NOTES: u8 = 2;
@@ -38,6 +38,8 @@ pub(crate) enum Note {
     Reported { receiver: String, room: String, until: Head },
     /// Deletes a room, if its log still ends at `head`.
     Delete { room: String, head: Head },
+    /// A host begins to count a poll's votes. Only with the newest rules.
+    Counting { room: String, poll: String, next: Counting },
 }
 
 /// Data of the rooms that this version cannot read.

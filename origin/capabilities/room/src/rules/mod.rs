@@ -7,6 +7,7 @@
 mod applying;
 mod batch;
 mod clock;
+mod counted;
 mod effects;
 mod engine;
 mod extension;
@@ -31,12 +32,14 @@ mod uploads;
 pub use headwater_sale::{INTEGER_MAX, Refusal, SaleRefusal};
 
 pub(crate) use self::batch::{Batch, Note, UnknownFormat};
+pub(crate) use self::counted::{CountedPolls, Counting};
 pub(crate) use self::effects::Effects;
 pub use self::effects::{Applied, Line};
 pub(crate) use self::extension::Extension;
 pub use self::operation::{Action, Choice, Operation, Product};
 pub use self::plain_lot::{Lot, LotTerms};
 pub use self::poll::Poll;
+pub(crate) use self::poll::PollView;
 pub use self::receipts::{Outcome, Receipt};
 pub(crate) use self::receivers::{Receivers, Unreported};
 pub use self::room::Room;

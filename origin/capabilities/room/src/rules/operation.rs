@@ -1,6 +1,6 @@
 //! What clients and operators ask of a room.
 
-use headwater_sale::Bid;
+use headwater_sale::{Bid, Command};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -22,7 +22,15 @@ pub struct Operation {
 
 impl Operation {
     pub(crate) fn needs_newest_rules(&self) -> bool {
-        self.action.of_sale().is_some_and(SaleAction::needs_newest_rules)
+        matches!(self.action, Action::PutCountedPoll { .. } | Action::PollResult { .. })
+            || self.action.of_sale().is_some_and(SaleAction::needs_newest_rules)
+    }
+
+    /// Whether bids go before it: it is a vote, or tells a sale of a listener's token.
+    pub(crate) fn can_wait(&self) -> bool {
+        let command = self.action.of_sale().and_then(SaleAction::command);
+        matches!(self.action, Action::Vote { .. })
+            || !self.subject.is_empty() && matches!(command, Some(Command::Register { .. }))
     }
 
     /// A sale's operation as rooms without a sale, and older origins, know it.
@@ -78,6 +86,19 @@ pub enum Action {
     },
     #[doc(hidden)]
     Sale(Box<SaleAction>),
+    /// Like [`Self::PutPoll`], for a poll whose votes are not logged.
+    PutCountedPoll {
+        poll: String,
+        question: String,
+        choices: Vec<String>,
+    },
+    /// Closes a counted poll. Its host makes it of a [`Self::ClosePoll`].
+    #[doc(hidden)]
+    PollResult {
+        poll: String,
+        term: u64,
+        votes: Vec<u64>,
+    },
 }
 
 impl Action {
@@ -104,7 +125,7 @@ impl Action {
     /// Whether it closes a lot or a poll.
     pub(crate) fn is_closing(&self) -> bool {
         match self {
-            Self::CloseLot { .. } | Self::ClosePoll { .. } => true,
+            Self::CloseLot { .. } | Self::ClosePoll { .. } | Self::PollResult { .. } => true,
             Self::Sale(action) => action.closes_a_lot(),
             _ => false,
         }
@@ -133,6 +154,16 @@ pub enum Choice {
     Index(u64),
     /// Its text.
     Text(String),
+}
+
+impl Choice {
+    /// Whether it means the choice with this index and text.
+    pub(crate) fn is(&self, index: usize, text: &str) -> bool {
+        match self {
+            Self::Index(chosen) => *chosen == index as u64,
+            Self::Text(chosen) => chosen == text,
+        }
+    }
 }
 
 /// Something for sale, which pages show beside the video.

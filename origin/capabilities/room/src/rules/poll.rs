@@ -35,10 +35,7 @@ impl Poll {
     /// Returns the index of the choice.
     pub(super) fn vote(&mut self, subject: &str, choice: &Choice) -> Result<usize, Refusal> {
         let voters = self.voters.as_mut().ok_or(Refusal::Closed)?;
-        let is_chosen = |(index, (text, _)): &(usize, &mut (String, u64))| match choice {
-            Choice::Index(chosen) => *chosen == *index as u64,
-            Choice::Text(chosen) => chosen == text,
-        };
+        let is_chosen = |(index, (text, _)): &(usize, &mut (String, u64))| choice.is(*index, text);
         let (index, (_, votes)) =
             self.choices.iter_mut().enumerate().find(is_chosen).ok_or(Refusal::NoSuchChoice)?;
         if voters.len() >= VOTERS_MAX {
@@ -55,11 +52,28 @@ impl Poll {
         self.voters.take().map(drop).ok_or(Refusal::Closed)
     }
 
+    /// Closes a counted poll with its result.
+    pub(super) fn close_with(&mut self, result: &[u64]) -> Result<(), Refusal> {
+        self.close()?;
+        for ((_, votes), counted) in self.choices.iter_mut().zip(result) {
+            *votes = *counted;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        self.voters.is_some()
+    }
+
+    pub(crate) fn choices(&self) -> impl ExactSizeIterator<Item = &str> {
+        self.choices.iter().map(|(text, _)| text.as_str())
+    }
+
     pub(super) fn has_votes(&self) -> bool {
         self.choices.iter().any(|(_, votes)| *votes > 0)
     }
 
-    pub(super) fn opened_at(&self) -> u64 {
+    pub(crate) fn opened_at(&self) -> u64 {
         self.opened_at
     }
 
@@ -67,10 +81,10 @@ impl Poll {
         RoomEntry::Poll(self.view(name))
     }
 
-    pub(super) fn view<'a>(&'a self, name: &'a str) -> PollView<'a> {
+    pub(crate) fn view<'a>(&'a self, name: &'a str) -> PollView<'a> {
         let (choices, votes) =
             self.choices.iter().map(|(text, votes)| (text.as_str(), *votes)).unzip();
-        let state = if self.voters.is_some() { "open" } else { "closed" };
+        let state = if self.is_open() { "open" } else { "closed" };
         PollView {
             kind: "poll",
             poll: name,
@@ -79,6 +93,7 @@ impl Poll {
             choices,
             votes,
             opened_at: self.opened_at,
+            counted: false,
         }
     }
 }
@@ -87,16 +102,19 @@ impl Poll {
 #[schemars(rename = "Poll")]
 pub(crate) struct PollView<'a> {
     #[schemars(extend("const" = "poll"))]
-    kind: &'static str,
-    poll: &'a str,
+    pub(super) kind: &'static str,
+    pub(super) poll: &'a str,
     #[schemars(extend("enum" = ["open", "closed"]))]
-    state: &'static str,
-    question: &'a str,
-    choices: Vec<&'a str>,
+    pub(super) state: &'static str,
+    pub(super) question: &'a str,
+    pub(super) choices: Vec<&'a str>,
     /// For each of `choices`.
-    votes: Vec<u64>,
+    pub(crate) votes: Vec<u64>,
     /// Milliseconds since 1970.
-    opened_at: u64,
+    pub(super) opened_at: u64,
+    /// The log has only its result, and not each vote.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) counted: bool,
 }
 
 impl<'a> PollView<'a> {
@@ -110,6 +128,7 @@ impl<'a> PollView<'a> {
             choices: choices.iter().map(String::as_str).collect(),
             votes: vec![0; choices.len()],
             opened_at: time,
+            counted: false,
         }
     }
 }

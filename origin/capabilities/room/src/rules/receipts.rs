@@ -24,6 +24,11 @@ pub struct Receipt {
     pub bid: Option<(String, u64)>,
 }
 
+impl Receipt {
+    /// Stands for the entry of an accepted vote that has none.
+    pub(crate) const UNLOGGED: (u64, Hash) = (0, Hash([0; 32]));
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Receipts {
     /// Each with the hash of what was asked.

@@ -91,6 +91,7 @@ impl Room {
                 Ok(self.product_entry())
             }
             Action::Sale(_) => Err(SaleRefusal::NoSale.into()),
+            Action::PutCountedPoll { .. } | Action::PollResult { .. } => Err(Refusal::NotFound),
         }
     }
 
@@ -125,7 +126,7 @@ impl Room {
         closed.min_by_key(|(_, lot)| lot.closes_at()).map(|(name, _)| name)
     }
 
-    fn put_poll(&mut self, name: &str, poll: Poll) -> Result<(), Refusal> {
+    pub(super) fn put_poll(&mut self, name: &str, poll: Poll) -> Result<(), Refusal> {
         if self.polls.get(name).is_some_and(Poll::has_votes) {
             return Err(Refusal::Begun);
         }

@@ -45,6 +45,12 @@ pub(crate) struct RoomView<'a> {
 }
 
 impl<'a> RoomView<'a> {
+    pub(crate) fn mark_counted(&mut self, is_counted: impl Fn(&str) -> bool) {
+        for poll in &mut self.polls {
+            poll.counted = is_counted(poll.poll);
+        }
+    }
+
     /// Without the room's name and its sale.
     pub(crate) fn of(room: &'a Room) -> Self {
         Self {

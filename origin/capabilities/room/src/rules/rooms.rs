@@ -12,8 +12,8 @@ use super::receipts::Receipts;
 use super::schedule::Schedule;
 use super::set_back::SetBack;
 use super::{
-    Applied, Batch, Effects, INTEGER_MAX, Line, Operation, Receipt, Receivers, Room, SaleRoom,
-    timing,
+    Applied, Batch, CountedPolls, Counting, Effects, INTEGER_MAX, Line, Operation, Poll, Receipt,
+    Receivers, Room, SaleRoom, timing,
 };
 use crate::entry::{Head, Members};
 
@@ -43,6 +43,9 @@ pub struct Rooms {
     /// Snapshots with the newest rules have it.
     #[serde(skip)]
     pub(crate) set_back: SetBack,
+    /// The same.
+    #[serde(skip)]
+    pub(crate) counted: CountedPolls,
     #[serde(skip)]
     pub(super) schedule: Schedule,
 }
@@ -91,6 +94,12 @@ impl Rooms {
 
     pub(crate) fn sale(&self, room: &str) -> Option<&SaleRoom> {
         self.sales.get(room)
+    }
+
+    /// `None` unless the poll is a counted one.
+    pub(crate) fn counted_poll(&self, room: &str, poll: &str) -> Option<(&Poll, Counting)> {
+        let counting = self.counted.get(room, poll)?;
+        Some((self.room(room)?.polls.get(poll)?, counting))
     }
 
     /// Whether a room has or had a lot of this name outside its sale.
@@ -196,6 +205,7 @@ impl Rooms {
     pub(crate) fn delete(&mut self, name: &str) {
         self.rooms.remove(name);
         self.sales.remove(name);
+        self.counted.forget(name);
         timing::reschedule(self, name);
         if let Some(extension) = &mut self.extension {
             // Receipts before this time are the deleted room's, and those from it on its successor's.

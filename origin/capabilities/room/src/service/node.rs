@@ -197,9 +197,16 @@ impl Node for Surroundings {
         limits.subject_listeners = rooms.subject_listeners as usize;
         limits.address_share = rooms.address_share as usize;
         limits.unwritten = rooms.unwritten.into();
+        limits.chat_rate = rooms.chat_rate;
         limits.open_rooms = rooms.open_rooms as usize;
         limits.history_bytes = usize::try_from(rooms.history.0).unwrap_or(usize::MAX);
         limits
+    }
+
+    fn nodes(&self) -> Vec<u64> {
+        let view = self.context.cluster.view().borrow().clone();
+        let running = view.nodes().filter(|node| node.state() != NodeState::Down);
+        running.map(|node| node.info.id.0).collect()
     }
 
     fn members(&self) -> BTreeSet<u64> {

@@ -18,7 +18,7 @@ use super::decisions::{Decisions, random_id};
 use super::feeds::Feeds;
 use crate::cursor::Cursor;
 use crate::host::Post;
-use crate::message::{Answer, Denial, Incoming, Offer, Refused, Request, Verdict};
+use crate::message::{Answer, Declined, Denial, Incoming, Offer, Refused, Request, Verdict, Wait};
 use crate::rules::{Action, INTEGER_MAX, SaleAction, SaleRequest};
 
 pub(crate) struct Intake {
@@ -55,14 +55,14 @@ impl Intake {
         let cursor = cursor.unwrap_or_else(|| self.feeds.rooms.newest_in(&visitor.client.room));
         let verdict = match request {
             Ok(request) => self.take(visitor, request).await.unwrap_or_else(Verdict::Refused),
-            Err(refused) => Verdict::Refused(refused),
+            Err(refused) => Verdict::Refused(refused.into()),
         };
         let result = verdict.reason().unwrap_or("accepted").to_owned();
         metrics::counter!("headwater_room_messages_total", "result" => result).increment(1);
         Answer { id, cursor, time: self.node.now(), verdict }
     }
 
-    async fn take(&self, visitor: &Visitor, request: Request) -> Result<Verdict, Refused> {
+    async fn take(&self, visitor: &Visitor, request: Request) -> Result<Verdict, Declined> {
         let client = &visitor.client;
         let room = &client.room;
         self.gate.admit(client, &request)?;
@@ -83,10 +83,7 @@ impl Intake {
                 self.submit(client, id, Action::Vote { poll, choice }).await
             }
             Request::Text { id, text, is_question } => {
-                let text = self.filter.apply(client, text, is_question).await?;
-                let post = Post::Text { author: client.author(), id, text, is_question };
-                let (message, time) = self.feeds.posts.send(room, post).await?;
-                Ok(Verdict::Posted { message, time })
+                self.say(client, id, text, is_question).await
             }
             Request::Upvote(question) => {
                 let post = Post::Upvote { author: client.author(), question };
@@ -100,12 +97,33 @@ impl Intake {
         }
     }
 
+    async fn say(
+        &self,
+        client: &Client,
+        id: String,
+        text: String,
+        is_question: bool,
+    ) -> Result<Verdict, Declined> {
+        let Feeds { chat_shares, posts, .. } = &*self.feeds;
+        if !client.rights.moderate {
+            chat_shares.admit(&client.room)?;
+        }
+        let text = self.filter.apply(client, text, is_question).await?;
+        let post = Post::Text { author: client.author(), id, text, is_question };
+        let posted = posts.send(&client.room, post).await;
+        if let Err(Declined { wait: Some(Wait::ChatRate(_)), .. }) = posted {
+            chat_shares.note_refusal(&client.room);
+        }
+        let (message, time) = posted?;
+        Ok(Verdict::Posted { message, time })
+    }
+
     async fn submit(
         &self,
         client: &Client,
         id: String,
         action: Action,
-    ) -> Result<Verdict, Refused> {
+    ) -> Result<Verdict, Declined> {
         let signed = self.decisions.submit(client.operation(id, action)?).await?;
         Ok(Verdict::Decided { room: client.room.clone(), signed })
     }

@@ -13,7 +13,7 @@ use crate::hub::logs::Health;
 use crate::hub::{Failure, Node, count_refusal};
 use crate::message::Refused;
 use crate::replica::{Defect, Supplement};
-use crate::rules::{Action, Applied, Batch, Note, Operation, SaleRequest};
+use crate::rules::{Action, Applied, Batch, Note, Operation, Receipt, SaleRequest};
 use crate::secret::Secret;
 use crate::signature::{Signed, Signer};
 
@@ -73,6 +73,7 @@ impl Committer {
 
     pub(super) fn sign(&self, room: &str, signed: &mut Signed) {
         if let Ok((seq, hash)) = signed.receipt.outcome
+            && (seq, hash) != Receipt::UNLOGGED
             && let Some(signer) = self.signer()
         {
             signed.signature = Some(signer.sign(room, seq, hash));
@@ -80,7 +81,7 @@ impl Committer {
     }
 
     /// Commits what it can of a batch. The receipts are not signed yet.
-    pub(super) async fn decide(&self, batch: Vec<Operation>) -> Result<Vec<Decided>, Failure> {
+    pub(crate) async fn decide(&self, batch: Vec<Operation>) -> Result<Vec<Decided>, Failure> {
         let has_sale_action = batch.iter().any(|operation| operation.action.of_sale().is_some());
         let has_older_origins = has_sale_action && !self.may_use_notes().await;
         let prepare = if has_older_origins { older::for_origins } else { with_secret };
@@ -97,21 +98,6 @@ impl Committer {
             Ok(committed.receipts.into_iter().map(Ok).collect())
         };
         decide_admitted(batch, commit).await
-    }
-
-    /// For a relay, which has no key.
-    pub(crate) async fn decide_and_sign(
-        &self,
-        batch: Vec<Operation>,
-    ) -> Result<Vec<Decided>, Failure> {
-        let rooms: Vec<_> = batch.iter().map(|operation| operation.room.clone()).collect();
-        let mut all = self.decide(batch).await?;
-        for (room, decided) in rooms.iter().zip(&mut all) {
-            if let Ok(signed) = decided {
-                self.sign(room, signed);
-            }
-        }
-        Ok(all.into_iter().map(older::for_any_relay).collect())
     }
 
     /// Refuses the operations that cannot be taken now. Closings always can: they are few, and a room

@@ -6,12 +6,14 @@ pub(super) mod timekeeper;
 
 use std::sync::Arc;
 
+use futures_util::future::join_all;
 use headwater_media::StreamName;
 use tokio::sync::{Mutex, MutexGuard};
 
 pub(super) use self::committer::Committer;
-use super::batcher::Batcher;
+use super::batcher::{Batcher, Lane, size_of};
 use super::calls::{Call, ask};
+use super::polls::Polls;
 use super::{Failure, Node};
 use crate::entry::Hash;
 use crate::message::Refused;
@@ -19,45 +21,79 @@ use crate::rules::{Action, Operation};
 use crate::signature::Signed;
 
 /// An operation's receipt, or why it was not committed.
-pub(super) type Decided = Result<Signed, Refused>;
+pub(crate) type Decided = Result<Signed, Refused>;
 
 pub(crate) fn random_id() -> Result<String, Refused> {
     headwater_access::signing::random_text(12).map_err(Refused::unavailable)
 }
 
-/// A node's way to the cluster's log.
+/// Operations in one entry of the Raft log: a few milliseconds of each origin's CPU.
+const BATCH_MAX: usize = 256;
+const BIDS: Lane = Lane::prompt(BATCH_MAX);
+/// Each origin has one such batch in the log at a time, so a bid waits for few votes.
+const VOTES_AT_ORIGIN: Lane = Lane { calls_max: 1, shed_after: VOTES_AT_RELAY.shed_after, ..BIDS };
+const VOTES_AT_RELAY: Lane = Lane::for_crowds(4 * BATCH_MAX);
+
+/// A node's way to the cluster's log. An origin's is also that of its relays.
 pub(crate) struct Decisions {
     node: Arc<dyn Node>,
     /// `None` on a relay.
     committer: Option<Arc<Committer>>,
-    batches: Batcher<Operation, Decided>,
+    polls: Arc<Polls>,
+    /// Also for the operator's changes.
+    bids: Batcher<Operation, Decided>,
+    /// For all operations that can wait.
+    votes: Batcher<Operation, Decided>,
     large_operations: Mutex<()>,
 }
 
 impl Decisions {
-    pub(super) fn new(node: &Arc<dyn Node>, committer: Option<&Arc<Committer>>) -> Self {
-        let decide = {
-            let node = Arc::clone(node);
-            let committer = committer.cloned();
-            move |batch| decide(Arc::clone(&node), committer.clone(), batch)
+    pub(super) fn new(
+        node: &Arc<dyn Node>,
+        committer: Option<&Arc<Committer>>,
+        polls: &Arc<Polls>,
+    ) -> Self {
+        let start = |lane| {
+            let (node, committer) = (Arc::clone(node), committer.cloned());
+            Batcher::start(lane, move |batch| decide(Arc::clone(&node), committer.clone(), batch))
         };
         Self {
             node: Arc::clone(node),
             committer: committer.cloned(),
-            batches: Batcher::start(decide),
+            polls: Arc::clone(polls),
+            bids: start(BIDS),
+            votes: start(if committer.is_some() { VOTES_AT_ORIGIN } else { VOTES_AT_RELAY }),
             large_operations: Mutex::default(),
         }
     }
 
-    /// Puts an operation into the node's next batch, and returns its signed receipt.
+    /// Has an operation decided, and returns its signed receipt.
     pub(super) async fn submit(&self, operation: Operation) -> Decided {
         let room = operation.room.clone();
-        let mut signed = self.batches.push(operation).await.map_err(Refused::unavailable)??;
+        let mut signed = match Box::pin(self.polls.decide(&operation)).await {
+            Some(decided) => decided?,
+            None => {
+                let lane = if operation.can_wait() { &self.votes } else { &self.bids };
+                let bytes = size_of(&operation);
+                lane.push(&room, operation, bytes).await.map_err(Refused::unavailable)??
+            }
+        };
         // Here, so that the next batch does not wait for it.
         if let Some(committer) = &self.committer {
             committer.sign(&room, &mut signed);
         }
         Ok(signed)
+    }
+
+    /// Decides a relay's batch together with the operations of all others.
+    pub(super) async fn decide_for_relay(
+        &self,
+        batch: Vec<Operation>,
+    ) -> Result<Vec<Decided>, Failure> {
+        self.committer.as_ref().ok_or(Failure::IsRelay)?;
+        // They are first polled, and so queued, in their order.
+        let all = join_all(batch.into_iter().map(|operation| self.submit(operation))).await;
+        Ok(all.into_iter().map(older::for_any_relay).collect())
     }
 
     /// Commits one of the operator's actions. With a `key`, a repeat of it acts once.
@@ -72,7 +108,7 @@ impl Decisions {
         self.submit(Operation { room: room.to_string(), subject: String::new(), id, action }).await
     }
 
-    /// To be held while an operation that may be large is submitted, so that no batch has two.
+    /// To be held while an operation that may be large is submitted, so that a node sends one at a time.
     pub(super) async fn turn_for_large(&self) -> MutexGuard<'_, ()> {
         self.large_operations.lock().await
     }

@@ -5,6 +5,7 @@
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use headwater_media::StreamName;
@@ -19,8 +20,10 @@ use crate::cursor::Position;
 use crate::feed::Message;
 use crate::hub::Node;
 
-/// The longest hold, and so the longest wait of a further room for its first request.
+/// The longest hold for a child that cannot end it, and so the wait of a further room for its first request.
 const HOLD: Duration = Duration::from_millis(250);
+/// The longest hold for a child that can: well within the time that it waits for an answer.
+const LONG_HOLD: Duration = Duration::from_millis(1_500);
 /// Half of what the cluster's messages hold.
 const NEWS_BYTES_MAX: usize = 512 << 10;
 /// What a room's news takes besides its name, and a message besides its text, at most.
@@ -29,7 +32,7 @@ const OVERHEAD_BYTES: usize = 100;
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 
 /// A room that a child follows.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Interest {
     pub(crate) room: StreamName,
     pub(crate) after: Position,
@@ -47,7 +50,7 @@ pub(crate) struct News {
 }
 
 /// A child's request. After one that has failed it begins a new session.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Watch {
     pub(super) session: u64,
     pub(super) is_first: bool,
@@ -68,6 +71,8 @@ pub(crate) enum Watched {
 #[derive(Default)]
 pub(crate) struct Mailbox {
     rooms: Mutex<HashSet<StreamName>>,
+    /// The child has changes to tell, so its request is to be answered now.
+    is_hold_ended: AtomicBool,
     filled: Notify,
 }
 
@@ -100,7 +105,7 @@ impl Children {
     }
 
     /// Takes a child's changes, and answers once one of its rooms has news, or after a moment.
-    pub(crate) async fn serve(&self, watch: Watch) -> Watched {
+    pub(crate) async fn serve(&self, watch: Watch, can_end_hold: bool) -> Watched {
         let Some((rooms, mailbox)) = self.session_of(&watch) else {
             return Watched::UnknownSession;
         };
@@ -118,14 +123,27 @@ impl Children {
             mailbox.announce(&room.name);
             rooms.lock().insert(room.name.clone(), (room, interest));
         }
-        let hold = if watch.has_more || !refused.is_empty() { Duration::ZERO } else { HOLD };
+        let hold = match watch.has_more || !refused.is_empty() {
+            true => Duration::ZERO,
+            // The call that ends a hold may arrive before the one that begins its session.
+            false if can_end_hold && !watch.is_first => LONG_HOLD,
+            false => HOLD,
+        };
         let until = Instant::now() + hold;
         loop {
             let news = collect_news(&mut rooms.lock(), &mailbox);
-            if !news.is_empty() || Instant::now() >= until {
+            let is_hold_ended = mailbox.is_hold_ended.swap(false, Ordering::Relaxed);
+            if !news.is_empty() || is_hold_ended || Instant::now() >= until {
                 return Watched::News(news, refused);
             }
             drop(tokio::time::timeout_at(until, mailbox.filled.notified()).await);
+        }
+    }
+
+    pub(crate) fn end_hold(&self, session: u64) {
+        if let Some(child) = self.sessions.lock().get(&session) {
+            child.mailbox.is_hold_ended.store(true, Ordering::Relaxed);
+            child.mailbox.filled.notify_one();
         }
     }
 

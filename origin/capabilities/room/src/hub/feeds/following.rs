@@ -12,6 +12,8 @@ use super::open_rooms::OpenRooms;
 use crate::hub::calls::{Call, ask};
 use crate::hub::{Failure, Node};
 
+/// The least time from one request to the next, however busy the rooms are.
+const REQUEST_INTERVAL: Duration = Duration::from_millis(10);
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(100);
 const RETRY_PAUSE_MAX: Duration = Duration::from_millis(800);
 /// How soon a parent that had no slot for a room is asked again.
@@ -53,6 +55,7 @@ impl Follower {
     /// Ends when no room is left, or with the first request that fails.
     async fn watch(&self) -> Result<(), Failure> {
         let mut session = None;
+        let mut holds_long = true;
         let mut refused = Vec::new();
         let mut retry_at = Instant::now();
         loop {
@@ -64,7 +67,16 @@ impl Follower {
             }
             let Some(watch) = self.next_watch(session) else { return Ok(()) };
             session = Some(watch.session);
-            match ask(&*self.node, Some(self.parent), &Call::Watch(watch)).await? {
+            let next_at = Instant::now() + REQUEST_INTERVAL;
+            let mut watched = Err(Failure::NotUnderstood);
+            if holds_long {
+                watched = self.ask_with_long_hold(watch.clone()).await;
+                holds_long = !matches!(watched, Err(Failure::NotUnderstood));
+            }
+            if !holds_long {
+                watched = ask(&*self.node, Some(self.parent), &Call::Watch(watch)).await;
+            }
+            match watched? {
                 Watched::UnknownSession => session = None,
                 Watched::News(news, full) => {
                     news.into_iter().for_each(|news| self.take_news(news));
@@ -74,6 +86,25 @@ impl Follower {
                     refused.extend(full);
                 }
             }
+            if Instant::now() < next_at {
+                tokio::time::sleep_until(next_at).await;
+            }
+        }
+    }
+
+    /// Ends the hold as soon as this node follows other rooms.
+    async fn ask_with_long_hold(&self, watch: Watch) -> Result<Watched, Failure> {
+        let (parent, session) = (Some(self.parent), watch.session);
+        let end_hold = async {
+            self.rooms.subscriptions.until_untold(self.parent).await;
+            ask::<()>(&*self.node, parent, &Call::EndHold(session)).await?;
+            std::future::pending().await
+        };
+        let call = Call::WatchLong(watch);
+        tokio::select! {
+            biased;
+            watched = ask(&*self.node, parent, &call) => watched,
+            failed = end_hold => failed,
         }
     }
 

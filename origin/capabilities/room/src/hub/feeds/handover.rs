@@ -1,12 +1,10 @@
 //! An origin that becomes a room's host first gets the messages that other origins have and it lacks.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use headwater_media::StreamName;
-use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use super::children::{Interest, News};
@@ -14,7 +12,7 @@ use super::open_room::OpenRoom;
 use super::open_rooms::OpenRooms;
 use crate::cursor::Position;
 use crate::feed::Message;
-use crate::hub::batcher::Batcher;
+use crate::hub::batcher::{Batcher, ByOrigin, Lane};
 use crate::hub::calls::{Call, ask};
 use crate::hub::failure::within;
 use crate::hub::node::other_origins;
@@ -38,7 +36,7 @@ pub(crate) struct Handovers {
     node: Arc<dyn Node>,
     rooms: Arc<OpenRooms>,
     /// By origin: asks for the position of its newest message in each room.
-    questions: Mutex<HashMap<u64, Batcher<StreamName, Position>>>,
+    questions: ByOrigin<StreamName, Position>,
     fetches: Semaphore,
 }
 
@@ -47,7 +45,7 @@ impl Handovers {
         Self {
             node: Arc::clone(node),
             rooms: Arc::clone(rooms),
-            questions: Mutex::default(),
+            questions: ByOrigin::default(),
             fetches: Semaphore::new(FETCHES_MAX),
         }
     }
@@ -83,8 +81,8 @@ impl Handovers {
     pub(super) async fn collect(&self, room: &OpenRoom) {
         let asked = other_origins(&*self.node).into_iter().map(|origin| {
             let start = || start_asking(Arc::clone(&self.node), origin);
-            let newest =
-                self.questions.lock().entry(origin).or_insert_with(start).push(room.name.clone());
+            let name = room.name.as_str();
+            let newest = self.questions.to(origin, start).push(name, room.name.clone(), name.len());
             async move { newest.await.ok().map(|newest| (newest, origin)) }
         });
         // What only an origin that does not answer has is lost, as if that had died.
@@ -115,7 +113,7 @@ impl Handovers {
 }
 
 fn start_asking(node: Arc<dyn Node>, origin: u64) -> Batcher<StreamName, Position> {
-    Batcher::start(move |rooms: Vec<_>| {
+    Batcher::start(Lane::prompt(256), move |rooms: Vec<_>| {
         let node = Arc::clone(&node);
         async move {
             if !node.origins().contains(&origin) {

@@ -5,17 +5,20 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use headwater_media::StreamName;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 use super::handover::Handovers;
 use super::open_room::{FeedSource, OpenRoom, RoomState};
 use super::open_rooms::OpenRooms;
 use crate::Replica;
 use crate::feed::Feed;
-use crate::host::{Host, Post, Posted};
+use crate::host::{Demand, Host, Post, Posted, Tally};
 use crate::hub::decisions::Committer;
 use crate::hub::{Failure, Node};
 use crate::message::Refused;
 use crate::replica::{Place, State};
+use crate::rules::Rooms;
 
 /// The least time between a host's looks at the logs: a busy lot's bids share one `lot` message.
 const ENTRIES_INTERVAL: Duration = Duration::from_millis(10);
@@ -30,6 +33,8 @@ pub(crate) struct Hosting {
     committer: Option<Arc<Committer>>,
     rooms: Arc<OpenRooms>,
     pub(crate) handovers: Handovers,
+    orphaned_polls: Mutex<Vec<(StreamName, String, u64)>>,
+    has_orphaned_polls: Notify,
 }
 
 impl Hosting {
@@ -43,6 +48,8 @@ impl Hosting {
             committer: committer.cloned(),
             rooms: Arc::clone(rooms),
             handovers: Handovers::new(node, rooms),
+            orphaned_polls: Mutex::default(),
+            has_orphaned_polls: Notify::new(),
         }
     }
 
@@ -51,7 +58,7 @@ impl Hosting {
         self.committer.as_ref().is_some_and(|committer| committer.has_caught_up())
     }
 
-    pub(super) fn host_of(&self, room: &StreamName) -> Option<u64> {
+    pub(crate) fn host_of(&self, room: &StreamName) -> Option<u64> {
         self.node.host_of(room).filter(|host| *host != self.node.id() || self.may_host())
     }
 
@@ -104,7 +111,8 @@ impl Hosting {
         let Some(committer) = &self.committer else { return };
         let now = self.node.now();
         let highest_run = state.highest_known_run();
-        if !matches!(&state.source, FeedSource::Host(host) if host.run() >= highest_run) {
+        let is_new = !matches!(&state.source, FeedSource::Host(host) if host.run() >= highest_run);
+        if is_new {
             state.source = FeedSource::Host(Box::new(Host::new(highest_run, now)));
         }
         let FeedSource::Host(host) = &mut state.source else { return };
@@ -114,13 +122,76 @@ impl Hosting {
             host.forget_deleted(&mut state.feed, time, now);
         }
         let log = (&*committer.replica, &mut *replicated, name.as_str());
-        if !send_entries(host, &mut state.feed, log, now) {
+        let has_sent_all = send_entries(host, &mut state.feed, log, now);
+        host.send_states(&mut state.feed, &replicated.rooms, name.as_str(), now);
+        if !has_sent_all || host.log.has_unsent_votes() {
             self.rooms.settle_soon(name);
         }
-        if let Some(room) = replicated.rooms.room(name.as_str()) {
-            host.send_states(&mut state.feed, room, replicated.rooms.sale(name.as_str()), now);
+        if is_new {
+            self.note_orphaned_polls(name, &replicated.rooms);
         }
         state.is_ready = true;
+    }
+
+    fn note_orphaned_polls(&self, name: &StreamName, rooms: &Rooms) {
+        for poll_name in rooms.room(name.as_str()).into_iter().flat_map(|room| room.polls.keys()) {
+            if let Some((poll, counting)) = rooms.counted_poll(name.as_str(), poll_name)
+                && poll.is_open()
+                && counting.term > 0
+            {
+                self.orphaned_polls.lock().push((
+                    name.clone(),
+                    poll_name.clone(),
+                    poll.opened_at(),
+                ));
+                self.has_orphaned_polls.notify_one();
+            }
+        }
+    }
+
+    /// Waits for counted polls that an earlier host has begun to count. Each has its room and opening time.
+    pub(crate) async fn next_orphaned_polls(&self) -> Vec<(StreamName, String, u64)> {
+        self.has_orphaned_polls.notified().await;
+        std::mem::take(&mut *self.orphaned_polls.lock())
+    }
+
+    /// Works on a poll's tally, if this node counts it. Listeners then get its new sums.
+    pub(crate) fn with_tally<T>(
+        &self,
+        room: &OpenRoom,
+        poll: &str,
+        work: impl FnOnce(&mut Tally) -> T,
+    ) -> Option<T> {
+        let mut state = room.state.lock();
+        let FeedSource::Host(host) = &mut state.source else { return None };
+        let tally = host.tallies.get_mut(poll)?;
+        let before: u64 = tally.votes.iter().sum();
+        let result = work(tally);
+        if tally.votes.iter().sum::<u64>() != before {
+            host.log.note_votes(poll);
+            self.rooms.settle_soon(&room.name);
+        }
+        Some(result)
+    }
+
+    /// Does nothing if the room has moved on.
+    pub(crate) fn set_tally(&self, room: &OpenRoom, poll: &str, tally: Tally) {
+        if let FeedSource::Host(host) = &mut room.state.lock().source {
+            host.tallies.insert(poll.to_owned(), tally);
+            host.log.note_votes(poll);
+            self.rooms.settle_soon(&room.name);
+        }
+    }
+
+    /// Notes how many texts a second `node` is offered in each room, and returns the sums of all nodes.
+    pub(crate) fn hear_demand(&self, node: u64, rooms: &[(StreamName, u32)]) -> Vec<Demand> {
+        let (rate, now) = (self.node.limits().chat_rate, self.node.now());
+        let hear = |(name, per_second): &(StreamName, u32)| {
+            let room = self.rooms.find(name)?;
+            let FeedSource::Host(host) = &mut room.state.lock().source else { return None };
+            Some(host.hear_demand(node, *per_second, rate, now))
+        };
+        rooms.iter().map(|room| hear(room).unwrap_or_default()).collect()
     }
 
     /// Decides a post, if this node is the room's host.
@@ -136,7 +207,7 @@ impl Hosting {
     }
 
     /// Opens a room that this node should host, and takes it over.
-    async fn hosted(&self, name: &StreamName) -> Result<Arc<OpenRoom>, Refused> {
+    pub(crate) async fn hosted(&self, name: &StreamName) -> Result<Arc<OpenRoom>, Refused> {
         if self.host_of(name) != Some(self.node.id()) {
             return Err(moving());
         }
@@ -147,7 +218,7 @@ impl Hosting {
 
     fn post_in(&self, room: &OpenRoom, post: Post) -> Posted {
         let replica = &self.committer.as_ref().ok_or_else(moving)?.replica;
-        let now = self.node.now();
+        let (chat_rate, now) = (self.node.limits().chat_rate, self.node.now());
         if matches!(post, Post::Upvote { .. } | Post::Reactions(_)) {
             self.rooms.note_counts(&room.name);
         }
@@ -156,11 +227,16 @@ impl Hosting {
             let yield_left = state.yields_until.saturating_sub(now);
             let is_yielding = (1..=2 * super::handover::YIELD_MS).contains(&yield_left);
             if !state.is_hosted_here() || is_yielding {
-                return Err(moving());
+                return Err(moving().into());
             }
             self.host_here(&room.name, state);
-            let FeedSource::Host(host) = &mut state.source else { return Err(moving()) };
-            host.post(&mut state.feed, replica.rooms().room(room.name.as_str()), post, now)
+            let FeedSource::Host(host) = &mut state.source else { return Err(moving().into()) };
+            host.post(
+                &mut state.feed,
+                replica.rooms().room(room.name.as_str()),
+                post,
+                (chat_rate, now),
+            )
         })
     }
 }

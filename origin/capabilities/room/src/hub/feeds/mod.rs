@@ -1,5 +1,6 @@
 //! Each open room's feed on this node, and its way from the room's host down the tree of nodes.
 
+mod chat_shares;
 mod children;
 mod following;
 mod handover;
@@ -12,12 +13,14 @@ mod upkeep;
 
 use std::sync::Arc;
 
+use self::chat_shares::ChatShares;
 use self::children::Children;
 pub(crate) use self::children::{Interest, Watch};
-use self::hosting::Hosting;
+pub(super) use self::hosting::Hosting;
 pub(super) use self::open_room::OpenRoom;
 use self::open_rooms::OpenRooms;
 use self::posts::Posts;
+pub(super) use self::posts::without_waits;
 use self::upkeep::Upkeep;
 use super::Node;
 use super::decisions::Committer;
@@ -31,6 +34,8 @@ pub(crate) struct Feeds {
     pub(super) children: Children,
     /// Takes chat and reactions to their hosts.
     pub(crate) posts: Arc<Posts>,
+    /// Keeps the excess of a busy chat from its host.
+    pub(super) chat_shares: ChatShares,
 }
 
 impl Feeds {
@@ -41,12 +46,13 @@ impl Feeds {
             node: Arc::clone(node),
             children: Children::new(node, &rooms),
             posts: Arc::new(Posts::new(node, &hosting)),
+            chat_shares: ChatShares::new(node, &hosting),
             hosting,
             rooms,
         }
     }
 
     pub(super) async fn run(&self) {
-        Upkeep::new(self).run().await;
+        tokio::join!(Upkeep::new(self).run(), self.chat_shares.run());
     }
 }

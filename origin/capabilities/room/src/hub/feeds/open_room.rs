@@ -25,6 +25,8 @@ pub(crate) struct OpenRoom {
     pub(crate) state: Mutex<RoomState>,
     /// Held while this node fetches what the earlier host had.
     pub(crate) takeover: tokio::sync::Mutex<()>,
+    /// Held while this node begins to count a poll.
+    pub(crate) counting: Arc<tokio::sync::Mutex<()>>,
     /// Signals new messages.
     pub(crate) changes: watch::Sender<()>,
 }
@@ -56,6 +58,7 @@ impl OpenRoom {
             name,
             state: Mutex::new(RoomState { used_at: now, ..RoomState::default() }),
             takeover: tokio::sync::Mutex::default(),
+            counting: Arc::default(),
             changes: watch::Sender::default(),
         }
     }

@@ -51,7 +51,7 @@ impl OpenRooms {
         }
     }
 
-    pub(super) fn find(&self, name: &StreamName) -> Option<Arc<OpenRoom>> {
+    pub(crate) fn find(&self, name: &StreamName) -> Option<Arc<OpenRoom>> {
         self.rooms.lock().get(name).cloned()
     }
 

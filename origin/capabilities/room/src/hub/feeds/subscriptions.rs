@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use headwater_media::StreamName;
 use parking_lot::Mutex;
+use tokio::sync::watch;
 
 use super::open_room::{FeedSource, OpenRoom, RoomState};
 
@@ -29,7 +30,11 @@ pub(super) struct Untold {
 
 /// By parent. A room's state may be locked before these, never after.
 #[derive(Default)]
-pub(super) struct Subscriptions(Mutex<HashMap<u64, Subscription>>);
+pub(super) struct Subscriptions {
+    by_parent: Mutex<HashMap<u64, Subscription>>,
+    /// Signals that some parent has something to be told.
+    changes: watch::Sender<()>,
+}
 
 impl Subscriptions {
     /// Changes a room's parent. Returns whether that is one which is not being followed yet.
@@ -39,7 +44,7 @@ impl Subscriptions {
         state: &mut RoomState,
         parent: Option<u64>,
     ) -> bool {
-        let mut subscriptions = self.0.lock();
+        let mut subscriptions = self.by_parent.lock();
         if let FeedSource::Parent(old) = state.source {
             if Some(old) == parent {
                 return false;
@@ -47,6 +52,7 @@ impl Subscriptions {
             if let Some(subscription) = subscriptions.get_mut(&old) {
                 subscription.rooms.remove(&room.name);
                 subscription.changed.insert(room.name.clone());
+                self.changes.send_replace(());
             }
         }
         state.source = parent.map_or(FeedSource::Unknown, FeedSource::Parent);
@@ -55,34 +61,46 @@ impl Subscriptions {
         let subscription = subscriptions.entry(parent).or_default();
         subscription.rooms.insert(room.name.clone(), Arc::clone(room));
         subscription.changed.insert(room.name.clone());
+        self.changes.send_replace(());
         is_new
     }
 
     /// Has the parent told about a room again.
     pub(super) fn renew(&self, parent: u64, room: &StreamName) {
-        if let Some(subscription) = self.0.lock().get_mut(&parent) {
+        if let Some(subscription) = self.by_parent.lock().get_mut(&parent) {
             subscription.changed.insert(room.clone());
+            self.changes.send_replace(());
         }
     }
 
+    /// Waits until the parent has something to be told.
+    pub(super) async fn until_untold(&self, parent: u64) {
+        let mut changes = self.changes.subscribe();
+        let is_told = || self.by_parent.lock().get(&parent).is_none_or(|it| it.changed.is_empty());
+        while is_told() && changes.changed().await.is_ok() {}
+    }
+
     pub(super) fn is_told(&self, parent: u64, room: &StreamName) -> bool {
-        self.0.lock().get(&parent).is_some_and(|subscription| !subscription.changed.contains(room))
+        self.by_parent
+            .lock()
+            .get(&parent)
+            .is_some_and(|subscription| !subscription.changed.contains(room))
     }
 
     /// For a parent that is told all rooms in each request.
     pub(super) fn mark_all_told(&self, parent: u64) {
-        self.0.lock().entry(parent).or_default().changed.clear();
+        self.by_parent.lock().entry(parent).or_default().changed.clear();
     }
 
     pub(super) fn rooms_of(&self, parent: u64) -> Vec<Arc<OpenRoom>> {
-        let subscriptions = self.0.lock();
+        let subscriptions = self.by_parent.lock();
         let Some(subscription) = subscriptions.get(&parent) else { return Vec::new() };
         subscription.rooms.values().cloned().collect()
     }
 
     /// A new session knows no room yet. `None` ends the subscription, as it has no rooms.
     pub(super) fn take_untold(&self, parent: u64, is_new_session: bool) -> Option<Untold> {
-        let mut subscriptions = self.0.lock();
+        let mut subscriptions = self.by_parent.lock();
         let Subscription { rooms, changed } = subscriptions.get_mut(&parent)?;
         if rooms.is_empty() {
             subscriptions.remove(&parent);

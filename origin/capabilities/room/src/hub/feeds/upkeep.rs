@@ -138,8 +138,10 @@ impl<'a> Upkeep<'a> {
         let now = node.now();
         for room in rooms.take_counting() {
             let reactions = rooms.change(&room, |state| {
-                if let FeedSource::Host(host) = &mut state.source {
-                    host.flush(&mut state.feed, now);
+                if let FeedSource::Host(host) = &mut state.source
+                    && host.flush(&mut state.feed, now)
+                {
+                    rooms.note_counts(&room.name);
                 }
                 std::mem::take(&mut state.reactions)
             });

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use super::confidant::Confidant;
 use super::shares::Slot;
 use crate::cursor::Cursor;
-use crate::feed::{Feed, Message};
+use crate::feed::{Feed, Lots, Message};
 use crate::hub::feeds::OpenRoom;
 use crate::hub::{Hub, Visitor};
 use crate::message::{Denial, Notice};
@@ -27,6 +27,7 @@ pub struct Listener {
     changes: watch::Receiver<()>,
     /// `None` until the listener has had its introduction.
     cursor: Option<Cursor>,
+    pub(crate) first_lots: Lots,
     confidant: Option<Box<Confidant>>,
     _slot: Slot,
 }
@@ -64,6 +65,7 @@ impl Listener {
             changes: room.changes.subscribe(),
             room,
             cursor: after.filter(|after| *after != Cursor::default()),
+            first_lots: Lots::Open,
             confidant: None,
             _slot: slot,
         })
@@ -136,7 +138,7 @@ impl Listener {
         let Some(cursor) = self.cursor.as_mut().filter(|_| !has_fallen_behind) else {
             let newest = Cursor { position: feed.newest.position.max(feed.evicted), ..feed.newest };
             self.cursor = Some(newest);
-            return introduction(feed, newest, has_fallen_behind, self.hub.now());
+            return introduction(feed, self.first_lots, newest, has_fallen_behind, self.hub.now());
         };
         let batch = feed.after(cursor.position, BATCH_BYTES_MAX);
         if batch.is_empty() {
@@ -173,13 +175,19 @@ fn readable(message: &Message, confidant: Option<&Confidant>) -> Option<String> 
 }
 
 /// The room's state and recent history, up to `newest`, for a listener that is new or has missed some.
-fn introduction(feed: &Feed, newest: Cursor, follows_gap: bool, now: u64) -> Vec<(Cursor, String)> {
+fn introduction(
+    feed: &Feed,
+    lots: Lots,
+    newest: Cursor,
+    follows_gap: bool,
+    now: u64,
+) -> Vec<(Cursor, String)> {
     let mut messages = Vec::new();
     metrics::counter!("headwater_room_gaps_total").increment(follows_gap.into());
     if follows_gap {
         messages.push((Cursor::default(), Notice::Gap.at(Cursor::default(), now)));
     }
-    let introduction = feed.introduction();
+    let introduction = feed.introduction_with(lots);
     if introduction.len() > PREVIEW_FROM {
         // Out of their order, so nobody may resume from these.
         let preview = feed.current_of_sale();

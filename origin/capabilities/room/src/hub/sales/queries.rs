@@ -5,13 +5,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Bytes;
+use futures_util::future::join_all;
 use headwater_media::StreamName;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use tokio::sync::Semaphore;
 
 use super::query::{PAGE_LOTS_MAX, Page, Query, unavailable};
 use super::shared_reads::SharedReads;
 use crate::entry::Hash;
+use crate::hub::batcher::{Batcher, Lane, size_of};
 use crate::hub::calls::{Call, ask};
 use crate::hub::failure::within;
 use crate::hub::{Failure, GUEST_PREFIX, Node, Vouched};
@@ -22,6 +25,14 @@ use crate::{Replica, chain};
 
 /// How long an origin may take to reach an entry that a listener has had.
 const LAG_MAX: Duration = Duration::from_secs(2);
+/// Reads of catalogues that are under way. They share a connection with the node's bids.
+const PUBLIC_CALLS_MAX: usize = 8;
+const CONFIDENCES_MAX: usize = 600;
+/// Half of what the cluster's messages hold.
+const ANSWERS_BYTES_MAX: usize = 512 << 10;
+
+/// A relay's query about a room, with its client's proof.
+type Asked = (StreamName, Query, Vec<u8>);
 
 /// JSON, with its digest.
 type PublicAnswer = Result<(Hash, Bytes), Refused>;
@@ -32,12 +43,22 @@ pub(crate) struct Queries {
     replica: Option<Arc<Replica>>,
     /// By room and query.
     public_reads: SharedReads<(StreamName, Vec<u8>), PublicAnswer>,
+    public_calls: Semaphore,
+    /// On a relay: the questions that each bidder of a crowd asks once.
+    confidences: Batcher<Asked, Option<Result<String, Refused>>>,
 }
 
 impl Queries {
     pub(crate) fn new(node: &Arc<dyn Node>, replica: Option<&Arc<Replica>>) -> Self {
-        let public_reads = SharedReads::default();
-        Self { node: Arc::clone(node), replica: replica.cloned(), public_reads }
+        let caller = Arc::clone(node);
+        let ask_together = move |all| ask_together(Arc::clone(&caller), all);
+        Self {
+            node: Arc::clone(node),
+            replica: replica.cloned(),
+            public_reads: SharedReads::default(),
+            public_calls: Semaphore::new(PUBLIC_CALLS_MAX),
+            confidences: Batcher::start(Lane::for_crowds(CONFIDENCES_MAX), ask_together),
+        }
     }
 
     /// The caller has checked that its client may ask. A relay also needs that client's `proof`.
@@ -54,6 +75,7 @@ impl Queries {
     pub(crate) async fn ask_public(&self, room: &StreamName, query: &Query) -> PublicAnswer {
         let key = (room.clone(), postcard::to_stdvec(query).map_err(unavailable)?);
         let read = async {
+            let _call = self.public_calls.acquire().await;
             let text = self.ask_for_text(room, query, &[]).await?;
             Ok((Hash::of(text.as_bytes()), Bytes::from(text)))
         };
@@ -68,6 +90,14 @@ impl Queries {
     ) -> Result<String, Refused> {
         if self.replica.is_some() {
             return self.answer_here(room, query).await;
+        }
+        if matches!(query, Query::Confide { .. }) {
+            let asked = (room.clone(), query.clone(), proof.to_vec());
+            let bytes = size_of(&asked);
+            let answer = self.confidences.push(room.as_str(), asked, bytes).await;
+            if let Some(answer) = answer.map_err(unavailable)? {
+                return answer;
+            }
         }
         let call = Call::Sale { room: room.clone(), query: query.clone(), proof: proof.to_vec() };
         match ask(&*self.node, None, &call).await {
@@ -142,6 +172,22 @@ impl Queries {
         self.answer_here(room, &query).await
     }
 
+    /// Like [`Self::answer_relay`] for each. The relay asks alone for those that do not fit.
+    pub(crate) async fn answer_relays_batch(
+        &self,
+        all: Vec<Asked>,
+    ) -> Vec<Option<Result<String, Refused>>> {
+        let answer = |(room, query, proof): Asked| async move {
+            self.answer_relay(&room, query, &proof).await
+        };
+        let mut bytes = 0;
+        let if_it_fits = |answer| {
+            let size = size_of(&answer);
+            (bytes + size <= ANSWERS_BYTES_MAX).then(|| bytes += size).map(|()| answer)
+        };
+        join_all(all.into_iter().map(answer)).await.into_iter().map(if_it_fits).collect()
+    }
+
     async fn answer_here(&self, name: &StreamName, query: &Query) -> Result<String, Refused> {
         let replica = self.replica.as_ref().ok_or_else(|| unavailable(Failure::IsRelay))?;
         if let Query::Confide { seq, .. } = query {
@@ -158,6 +204,18 @@ impl Queries {
         }
         let found = query.answer(&replica.rooms(), name.as_str(), self.node.now())?;
         found.into_json()
+    }
+}
+
+/// An older origin is asked for each alone.
+async fn ask_together(
+    node: Arc<dyn Node>,
+    all: Vec<Asked>,
+) -> Result<Vec<Option<Result<String, Refused>>>, Failure> {
+    let count = all.len();
+    match ask(&*node, None, &Call::Sales(all)).await {
+        Err(Failure::NotUnderstood) => Ok(vec![None; count]),
+        answers => answers,
     }
 }
 

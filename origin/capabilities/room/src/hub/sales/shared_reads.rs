@@ -5,11 +5,16 @@ use std::collections::HashMap;
 use std::hash::Hash;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
-/// The last answer, with the number of the moment at which its read began.
-type Turn<T> = tokio::sync::Mutex<Option<(u64, T)>>;
+/// The least time between two reads while requests keep waiting for them.
+const READ_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The last answer, with the number and the time of the moment at which its read began.
+type Turn<T> = tokio::sync::Mutex<Option<(u64, Instant, T)>>;
 
 pub(super) struct SharedReads<K, T> {
     /// A turn lasts for as long as a request waits for it.
@@ -28,11 +33,15 @@ impl<K: Hash + Eq, T: Clone> SharedReads<K, T> {
         let asked = self.moments.fetch_add(1, Ordering::SeqCst);
         let turn = self.turn_of(key);
         let mut last = turn.lock().await;
-        if let Some((_, answer)) = last.as_ref().filter(|(began, _)| *began > asked) {
-            return answer.clone();
+        if let Some((began, began_at, answer)) = &*last {
+            if *began > asked {
+                return answer.clone();
+            }
+            let next_at = *began_at + READ_INTERVAL;
+            tokio::time::sleep_until(next_at).await;
         }
         let began = self.moments.fetch_add(1, Ordering::SeqCst);
-        last.insert((began, read.await)).1.clone()
+        last.insert((began, Instant::now(), read.await)).2.clone()
     }
 
     fn turn_of(&self, key: K) -> Arc<Turn<T>> {
@@ -52,7 +61,7 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn those_who_wait_share_the_next_read_and_never_one_that_had_begun() {
         let (shared, reads) = (SharedReads::default(), AtomicU64::new(0));
         let read = || async {

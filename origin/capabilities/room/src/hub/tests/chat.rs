@@ -1,9 +1,6 @@
 //! Chat in many rooms, through changes of host, and within shared limits.
 
-use futures_util::FutureExt as _;
-
 use super::*;
-use crate::hub::Listener;
 
 async fn say(world: &World, node: u64, room: &str, text: &str) -> Value {
     let message = json!({ "kind": "chat", "id": text.len(), "text": text }).to_string();

@@ -2,6 +2,8 @@
 
 mod chat;
 mod closings;
+mod counted_polls;
+mod crowds;
 mod filter;
 mod logs;
 mod outages;
@@ -16,6 +18,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures_util::FutureExt as _;
+use futures_util::future::join_all;
 use headwater_access::RoomRights;
 use headwater_media::StreamName;
 use parking_lot::Mutex;
@@ -23,7 +27,7 @@ use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use super::{Call, Client, Hub, Limits, Node, Placement, Settings, Vouched};
+use super::{Call, Client, Hub, Limits, Listener, Node, Placement, Settings, Vouched};
 use crate::outline::event_of;
 use crate::rules::{Action, LotTerms, Operation};
 use crate::testing::MemoryDisk;
@@ -49,6 +53,10 @@ struct Shared {
     uncommitted: Option<Vec<(u64, Vec<u8>)>>,
     /// Added to the time that a commit takes, in seconds.
     commit_delay: f64,
+    /// Added to the time that a call takes, in seconds.
+    call_delay: f64,
+    /// Nodes that know only the calls from before those for crowds.
+    without_crowds: BTreeSet<u64>,
     /// Nodes that know only the calls of the released version.
     older: BTreeSet<u64>,
     /// The origins know sales, but only by the first rules.
@@ -66,6 +74,8 @@ struct Shared {
     received: Vec<(String, String)>,
     /// The word filter's status and body, if there is a filter. It fails at 0, and hangs at 1.
     filter: Option<(u16, &'static str)>,
+    /// How often the filter was asked.
+    filtered: usize,
     /// No token can be checked.
     access_is_down: bool,
     /// The names of the events that receivers have taken.
@@ -94,6 +104,23 @@ fn client(room: &str, subject: &str) -> Client {
 
 async fn pass(seconds: f64) {
     tokio::time::sleep(Duration::from_secs_f64(seconds)).await;
+}
+
+/// The messages of this kind that have arrived.
+fn arrived(listener: &mut Listener, kind: &str) -> Vec<Value> {
+    let texts = std::iter::from_fn(|| listener.next().now_or_never()).flatten();
+    let messages = texts.map(|(_, text)| serde_json::from_str::<Value>(&text).unwrap());
+    messages.filter(|message| message["kind"] == kind).collect()
+}
+
+/// Runs `work` for each number, spread evenly over `seconds`.
+async fn spread<T>(count: u32, seconds: f64, work: impl AsyncFn(u32) -> T) -> Vec<T> {
+    let work = &work;
+    let one = |number| async move {
+        pass(seconds * f64::from(number) / f64::from(count)).await;
+        work(number).await
+    };
+    join_all((0..count).map(one)).await
 }
 
 impl World {
@@ -200,6 +227,10 @@ impl World {
         self.export(1, room).await.unwrap()
     }
 
+    async fn send(&self, node: u64, subject: impl ToString, message: Value) -> Value {
+        self.hub(node).handle(&client(ROOM, &subject.to_string()), &message.to_string(), None).await
+    }
+
     async fn export(&self, node: u64, room: &str) -> Result<Vec<u8>, String> {
         let reader = self.hub(node).export_log(&name(room)).await;
         let mut reader = reader.map_err(|failure| failure.to_string())?;
@@ -284,7 +315,8 @@ impl Node for TestNode {
     }
 
     async fn call(&self, node: Option<u64>, call: Vec<u8>) -> Result<Vec<u8>, String> {
-        pass(0.001).await;
+        let delay = self.world.shared.lock().call_delay;
+        pass(0.001 + delay).await;
         let node = node.or(self.leader()).ok_or("no origin")?;
         let (hub, is_older) = {
             let mut shared = self.world.shared.lock();
@@ -296,7 +328,9 @@ impl Node for TestNode {
         let is_too_new = self.world.shared.lock().has_first_rules_only
             && matches!(postcard::from_bytes(&call), Ok(Call::Decide(batch))
                 if batch.iter().any(Operation::needs_newest_rules));
-        if is_older && call[0] > last_released || is_too_new {
+        let is_for_crowds = call[0] > postcard::to_stdvec(&Call::Keys).unwrap()[0];
+        let lacks_it = is_for_crowds && self.world.shared.lock().without_crowds.contains(&node);
+        if is_older && call[0] > last_released || is_too_new || lacks_it {
             return Ok(postcard::to_stdvec(&Err::<(), _>(NOT_UNDERSTOOD)).unwrap());
         }
         let answer = hub.answer(&call).await;
@@ -305,6 +339,7 @@ impl Node for TestNode {
     }
 
     async fn post(&self, _: &str, _: Vec<u8>) -> Result<(u16, Vec<u8>), String> {
+        self.world.shared.lock().filtered += 1;
         let answer = self.world.shared.lock().filter;
         match answer.unwrap() {
             (0, cause) => Err(cause.into()),
@@ -323,6 +358,10 @@ impl Node for TestNode {
 
     fn members(&self) -> BTreeSet<u64> {
         self.world.shared.lock().disks.keys().copied().collect()
+    }
+
+    fn nodes(&self) -> Vec<u64> {
+        self.world.shared.lock().running.keys().copied().collect()
     }
 
     fn leader(&self) -> Option<u64> {

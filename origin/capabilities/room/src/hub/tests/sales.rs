@@ -6,7 +6,7 @@ use headwater_sale::{Command, Identity, LotCommand, Source};
 
 use super::*;
 use crate::export::{Edition, send_log};
-use crate::hub::{Clerk, Listener, Query, Visitor};
+use crate::hub::{Clerk, Query, Visitor};
 use crate::rules::{Operation, Receipt};
 
 /// Amounts that the bidding never reaches.
