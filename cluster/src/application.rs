@@ -4,6 +4,9 @@ use std::io;
 
 use crate::id::WallTime;
 
+/// Appends the [`Application::snapshot`] of an earlier moment to a buffer. May block.
+pub type Frozen = Box<dyn FnOnce(&mut Vec<u8>) + Send>;
+
 /// State that every origin derives from the batches of [`Cluster::commit`](crate::cluster::Cluster::commit).
 /// It must depend on nothing but these calls.
 pub trait Application: Send + Sync + 'static {
@@ -29,6 +32,13 @@ pub trait Application: Send + Sync + 'static {
 
     /// The encoded state; empty if there is none.
     fn snapshot(&self) -> Vec<u8>;
+
+    /// What the cluster calls in place of [`Self::snapshot`]. No batch is applied meanwhile, so it should
+    /// only take a cheap copy, and leave the encoding to the function that it returns.
+    fn freeze(&self) -> Frozen {
+        let snapshot = self.snapshot();
+        Box::new(move |bytes| bytes.extend(snapshot))
+    }
 
     /// Replaces the state by a [`Self::snapshot`].
     ///

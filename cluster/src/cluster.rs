@@ -8,6 +8,7 @@
 mod backup;
 mod calls;
 mod clocks;
+mod compaction;
 mod control_server;
 mod faults;
 mod feed_server;
@@ -82,6 +83,8 @@ struct Inner {
     address: String,
     mode: Mode,
     view: tokio_watch::Receiver<Arc<View>>,
+    /// See [`Cluster::changes`].
+    changes: tokio_watch::Receiver<Arc<View>>,
     net: Option<(Endpoint, Arc<Registry>)>,
     links: Arc<Links>,
     detector: Mutex<Detector>,
@@ -101,7 +104,7 @@ struct Inner {
 }
 
 crate::prove_thread_safe!(
-    Inner: identity, options, address, mode, view, net, links, detector, clocks, proposals, voters_seen,
+    Inner: identity, options, address, mode, view, changes, net, links, detector, clocks, proposals, voters_seen,
     relay_queue, application, call_handler, fault, disk_space, is_low_on_space, reachability, stop
 );
 
@@ -180,6 +183,12 @@ impl Cluster {
     #[must_use]
     pub fn view(&self) -> tokio_watch::Receiver<Arc<View>> {
         self.inner.view.clone()
+    }
+
+    /// Like [`Self::view`], but it signals only news of the directory: no bid, and no extended reservation.
+    #[must_use]
+    pub fn changes(&self) -> tokio_watch::Receiver<Arc<View>> {
+        self.inner.changes.clone()
     }
 
     /// Commits a command and returns its result. Safe to retry.

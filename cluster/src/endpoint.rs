@@ -123,7 +123,7 @@ const UNAUTHENTICATED_STREAMS: u32 = 4;
 const MEMBER_WINDOW: u32 = 16 * 1024 * 1024;
 /// Receive window of one stream, so that no single group or snapshot blocks the others.
 const STREAM_WINDOW: u32 = 4 * 1024 * 1024;
-/// Keep-alive interval for protocols that have their own, faster heartbeat.
+/// Keep-alive interval for connections that have a heartbeat of their own, or need none.
 const SLOW_KEEP_ALIVE: Duration = Duration::from_secs(1);
 /// Maximum UDP payload, if the path supports it. quinn passes up to ten datagrams to the kernel at
 /// once, and the kernel accepts 64 KiB.
@@ -259,9 +259,20 @@ impl Endpoint {
         alpn: Alpn,
         node: Option<NodeId>,
     ) -> Result<quinn::Connection, ConnectError> {
+        self.connect_as(address, alpn, node, alpn == Alpn::Control).await
+    }
+
+    /// Like [`Self::connect`]. Only a connection that `detects_failures` has frequent keep-alives.
+    pub(crate) async fn connect_as(
+        &self,
+        address: &str,
+        alpn: Alpn,
+        node: Option<NodeId>,
+        detects_failures: bool,
+    ) -> Result<quinn::Connection, ConnectError> {
         let tls = client_config(&self.inner.identity, alpn.name().as_bytes(), node)?;
         let options = &self.inner.options;
-        let client = client(tls, outbound_transport(options, alpn))?;
+        let client = client(tls, outbound_transport(options, detects_failures))?;
         let result = dial(&self.inner.quic, address, client, Some(self.node())).await;
         result.map_err(|(error, peer)| {
             if let (ConnectError::Refused { by_us: true, refusal, detail }, Some(peer)) =
@@ -379,11 +390,11 @@ fn transport(options: &EndpointOptions, streams: u32, window: u32) -> TransportC
     transport
 }
 
-fn outbound_transport(options: &EndpointOptions, alpn: Alpn) -> TransportConfig {
+fn outbound_transport(options: &EndpointOptions, detects_failures: bool) -> TransportConfig {
     let mut transport = transport(options, options.streams_max, MEMBER_WINDOW);
-    let keep_alive = match alpn {
-        Alpn::Control | Alpn::Relay => options.keep_alive,
-        Alpn::Raft | Alpn::Join => SLOW_KEEP_ALIVE.min(options.idle_timeout / 3),
+    let keep_alive = match detects_failures {
+        true => options.keep_alive,
+        false => SLOW_KEEP_ALIVE.min(options.idle_timeout / 3),
     };
     transport.keep_alive_interval(Some(keep_alive));
     transport

@@ -20,13 +20,18 @@
 //! - A relay is alive while any origin is in contact with it (`presence`). Each relay connects to
 //!   one origin; origins do not connect to relays.
 //!
+//! Bids travel only as a count. They and extended reservations are sent many at once.
+//!
 //! The tasks that serve and follow feeds are in `cluster`.
 
 pub(crate) mod candidates;
 pub(crate) mod follower;
 pub(crate) mod log;
 pub(crate) mod presence;
+pub(crate) mod simulated;
 pub(crate) mod wire;
+
+use std::time::Duration;
 
 /// Entries that an origin retains for followers: a few seconds of a busy cluster.
 pub const ENTRIES_MAX: usize = 4_096;
@@ -39,6 +44,9 @@ pub(crate) const BATCH_ENTRIES: usize = 512;
 /// Maximum message size, excluding snapshot data: a batch plus the largest entry (an `Extend` of a
 /// thousand streams with the longest names).
 pub(crate) const MESSAGE_MAX: usize = 1024 * 1024;
+/// Bids and extended reservations are sent once there are this many, or after this long.
+pub(crate) const QUIET_ENTRIES_MAX: u64 = 512;
+pub(crate) const QUIET_INTERVAL: Duration = Duration::from_secs(1);
 /// The first protocol version that supports feeds.
 pub(crate) const SINCE_PROTOCOL: u16 = 2;
 

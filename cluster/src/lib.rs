@@ -32,6 +32,7 @@ pub use metric_help::METRICS;
 /// What a simulation needs to put its own disks and network under Raft. Not a stable API.
 #[doc(hidden)]
 pub mod simulated {
+    pub use crate::feed::simulated::{FeedReplica, FeedSender, FeedSource};
     pub use crate::store::checksum::unseal_value;
     pub use crate::store::journal::{Done, Journal, MetaKey, Pending, Recovered, Write};
     pub use crate::transport::raft_messages::{AppendResponse, Candidacy};

@@ -4,6 +4,11 @@
 pub const METRICS: &[(&str, &str)] = &[
     ("headwater_cluster_applied_index", "Index of the last Raft log entry applied on this node."),
     (
+        "headwater_cluster_call_bytes_total",
+        "Bytes of the calls that this node has answered, and of its answers.",
+    ),
+    ("headwater_cluster_calls_total", "Calls of other nodes that this node has answered, by kind."),
+    (
         "headwater_cluster_certificate_remaining_seconds",
         "Time until this node's certificate expires.",
     ),
@@ -33,6 +38,7 @@ pub const METRICS: &[(&str, &str)] = &[
     ),
     ("headwater_cluster_propose_seconds", "Time from a proposal to its answer."),
     ("headwater_cluster_refused_total", "Refusals on the cluster port, by reason."),
+    ("headwater_cluster_snapshot_bytes", "Size of this origin's newest snapshot."),
     (
         "headwater_cluster_snapshots_superfluous_total",
         "Needless snapshots from the leader, sent because this node's replies were lost.",

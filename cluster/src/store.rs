@@ -25,6 +25,7 @@ mod full;
 pub(crate) mod journal;
 mod log;
 mod machine;
+mod policy;
 pub(crate) mod relay_cache;
 #[cfg(test)]
 mod tests;
@@ -41,6 +42,7 @@ use self::journal::Pending;
 pub(crate) use self::journal::{Done, Journal, MetaKey, Recovered, Write};
 pub use self::log::{LogReader, LogStore};
 pub use self::machine::{SnapshotBuilder, StateMachine};
+pub(crate) use self::policy::Growth;
 use crate::feed::log::FeedLog;
 use crate::view::View;
 
@@ -129,13 +131,13 @@ impl Store {
     #[doc(hidden)]
     pub fn recover(
         journal: Arc<dyn Journal>,
-        recovered: Recovered,
+        mut recovered: Recovered,
         folder: &Path,
     ) -> Result<Self, StoreError> {
         let log_file = folder.join(LOG_FILE);
         let snapshot_file = folder.join(SNAPSHOT_FILE);
-        let machine =
-            StateMachine::recover(journal.clone(), recovered.snapshot.as_deref(), &snapshot_file)?;
+        let snapshot = recovered.snapshot.take().map(Into::into);
+        let machine = StateMachine::recover(journal.clone(), snapshot, &snapshot_file)?;
         let log = LogStore::recover(journal, &recovered, &log_file)?;
         log.follow_snapshot(machine.applied(), &log_file)?;
         log.check_reaches(machine.applied().map(|applied| applied.index), &log_file)?;

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use headwater_media::id::{Epoch, StreamName};
+use tokio::sync::watch;
 
 use crate::command::{Digest, NodeState};
 use crate::id::{Incarnation, NodeId};
@@ -45,6 +46,29 @@ impl View {
     /// All known streams, in no particular order.
     pub fn streams(&self) -> impl Iterator<Item = (&StreamName, &Arc<StreamRecord>)> {
         self.directory.streams.iter()
+    }
+
+    /// The streams whose records may differ from those in `earlier`. It visits few of the others.
+    #[doc(hidden)]
+    pub fn streams_changed_since<'a>(
+        &'a self,
+        earlier: &'a Self,
+    ) -> impl Iterator<Item = &'a StreamName> {
+        self.directory.streams.changed_since(&earlier.directory.streams)
+    }
+
+    /// Whether anything but the index and the streams' reservations may differ from `earlier`.
+    pub(crate) fn has_news_since(&self, earlier: &Self) -> bool {
+        let (new, old) = (&self.directory, &earlier.directory);
+        let is_news = |name| match (self.stream(name), earlier.stream(name)) {
+            (Some(new), Some(old)) => !new.is_extension_of(old),
+            _ => true,
+        };
+        !Arc::ptr_eq(&new.nodes, &old.nodes)
+            || !Arc::ptr_eq(&new.joining, &old.joining)
+            || !Arc::ptr_eq(&new.config, &old.config)
+            || new.floor != old.floor
+            || self.streams_changed_since(earlier).any(is_news)
     }
 
     /// The streams that have an owner.
@@ -112,5 +136,70 @@ impl View {
     #[must_use]
     pub fn config(&self) -> &Arc<Config> {
         &self.directory.config
+    }
+}
+
+/// Hands a replica's views to its readers.
+#[derive(Debug, Default)]
+pub(crate) struct Views {
+    /// Signals each entry.
+    all: watch::Sender<Arc<View>>,
+    /// Has the same view, and signals only news.
+    changes: watch::Sender<Arc<View>>,
+}
+
+impl Views {
+    pub(crate) fn publish(&self, view: Arc<View>) {
+        self.changes.send_if_modified(|known| {
+            let earlier = std::mem::replace(known, Arc::clone(&view));
+            view.has_news_since(&earlier)
+        });
+        self.all.send_replace(view);
+    }
+
+    pub(crate) fn all(&self) -> watch::Receiver<Arc<View>> {
+        self.all.subscribe()
+    }
+
+    pub(crate) fn changes(&self) -> watch::Receiver<Arc<View>> {
+        self.changes.subscribe()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::{Command, Settings};
+    use crate::state::{Shards, State};
+
+    #[test]
+    fn an_entry_that_leaves_the_directory_alone_wakes_only_those_who_follow_the_index() {
+        let (mut state, views) = (State::default(), Views::default());
+        let publish = |state: &State| views.publish(Arc::new(state.directory().into()));
+        publish(&state);
+        let (all, changes) = (views.all(), views.changes());
+        state.skip(1);
+        publish(&state);
+        assert!(all.has_changed().unwrap() && !changes.has_changed().unwrap());
+        assert_eq!(changes.borrow().index(), 1);
+        let settings = Settings { streams_max: 1, names_max: 2 };
+        state.apply(2, &Command::PutSettings { settings, expects: None });
+        publish(&state);
+        assert!(changes.has_changed().unwrap());
+    }
+
+    #[test]
+    fn the_changes_of_a_copy_are_the_streams_that_were_added_changed_or_removed() {
+        let name = |number: u32| StreamName::parse(&format!("s{number}")).unwrap();
+        let mut streams = Shards::default();
+        (0..1_000).for_each(|number| streams.insert(name(number), 0));
+        let earlier = streams.clone();
+        assert_eq!(streams.changed_since(&earlier).count(), 0);
+        streams.insert(name(1_000), 0);
+        streams.change(&name(1), |value| *value = 1);
+        streams.remove(&name(2));
+        let mut changed: Vec<_> = streams.changed_since(&earlier).map(StreamName::as_str).collect();
+        changed.sort_unstable();
+        assert_eq!(changed, ["s1", "s1000", "s2"]);
     }
 }

@@ -102,7 +102,7 @@ impl Heritage {
         let members = Membership::new(vec![BTreeSet::from([me])], members);
         let members = StoredMembership::new(Some(last), members.map_err(std::io::Error::other)?);
         let meta = SnapshotMeta { last_log_id: Some(last), last_membership: members };
-        let snapshot = attached::join(directory.encode()?, application);
+        let snapshot = attached::join(&directory.encode()?, application);
         let mut store = open_store(&identity).await?;
         // A full disk is an error here: nobody would free space for this command.
         store.disk_space.set_waiting(false);

@@ -119,7 +119,7 @@ async fn handle(cluster: &Inner, peer: &Subject, request: Request) -> Response {
             }
         }
         Request::ReadIndex if peer.role == Role::Relay => match cluster.linearizable().await {
-            Ok(()) => Response::Index(cluster.view().index()),
+            Ok(()) => Response::Index(cluster.feeds().map_or(0, |feeds| feeds.log.changed_at())),
             Err(_) => Response::NoQuorum,
         },
         Request::Propose(command) => cluster.propose_here(command).await,

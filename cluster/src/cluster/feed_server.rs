@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::Inner;
 use crate::feed::MESSAGE_MAX;
-use crate::feed::log::{FeedLog, Next, Resume};
+use crate::feed::log::{FeedLog, Next, Resume, await_news};
 use crate::feed::presence::Presence;
 use crate::feed::wire::{FeedStart, Leadership, Message, Position};
 use crate::id::NodeId;
@@ -148,7 +148,7 @@ impl Feed<'_> {
                 }
                 Next::Snapshot => after = self.send_snapshot(after).await?,
                 Next::Wait => tokio::select! {
-                    changed = newest.changed() => if changed.is_err() { return Ok(()) },
+                    news = await_news(&mut newest) => if news.is_err() { return Ok(()) },
                     changed = leadership.changed() => {
                         if changed.is_err() {
                             return Ok(());

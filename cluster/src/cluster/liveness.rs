@@ -74,7 +74,7 @@ pub(super) async fn run(cluster: Arc<Inner>, keep_alive: Duration) {
     // Two ticks per keep-alive: silence is detected at most half an interval late.
     let mut ticks = tokio::time::interval(keep_alive / 2);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let mut view = cluster.view.clone();
+    let mut view = cluster.changes.clone();
     loop {
         ticks.tick().await;
         // A single-node cluster has no peers to monitor, so it sleeps until one joins.
@@ -99,7 +99,7 @@ pub(super) async fn run(cluster: Arc<Inner>, keep_alive: Duration) {
 
 /// Waits while this node leads a single-node cluster.
 pub(super) async fn until_not_alone(cluster: &Inner) {
-    let mut view = cluster.view.clone();
+    let mut view = cluster.changes.clone();
     view.mark_unchanged();
     while is_alone(cluster) && view.changed().await.is_ok() {}
 }
@@ -129,7 +129,7 @@ fn record_activity(cluster: &Inner, monitor: &mut Monitor, now: Instant) {
     let mut counts = BTreeMap::new();
     let mut detector = cluster.detector.lock();
     detector.watch(others.filter(|(id, _)| *id != me), now);
-    let out = cluster.links.all(Alpn::Control).into_iter();
+    let out = cluster.links.to_origins().into_iter();
     let out = out.filter_map(|(node, link)| link.live().map(|live| (node, live)));
     let out = out.map(|(node, live)| (node, live.hello.incarnation, live.connection));
     let inbound = cluster.registry().map(|registry| registry.inbound()).unwrap_or_default();
@@ -181,7 +181,7 @@ fn report_suspects(cluster: &Arc<Inner>, monitor: &mut Monitor, now: Instant) {
         return;
     }
     monitor.reported = !suspects.is_empty();
-    for (node, link) in cluster.links.all(Alpn::Control) {
+    for (node, link) in cluster.links.to_origins() {
         if link.live().is_none() || suspects.iter().any(|(suspect, _)| *suspect == node) {
             continue;
         }

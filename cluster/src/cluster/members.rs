@@ -27,7 +27,7 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Reconciles Raft's membership with the directory until the node stops.
 pub(super) async fn run(cluster: Arc<Inner>) {
-    let mut view = cluster.view.clone();
+    let mut view = cluster.changes.clone();
     loop {
         until_not_alone(&cluster).await;
         tokio::time::sleep(POLL_INTERVAL_MIN).await;

@@ -37,7 +37,7 @@ use crate::transport::hello::Registry;
 use crate::transport::link::Links;
 use crate::transport::raft_client::RaftNetwork;
 use crate::transport::raft_server;
-use crate::view::View;
+use crate::view::{View, Views};
 
 /// Maximum time for a single node to elect itself; allows for a slow disk.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -132,6 +132,7 @@ async fn open_node(
     }
     let (view, feed, disk_space) =
         (store.view.clone(), store.feed.clone(), store.disk_space.clone());
+    let (changes, growth) = (store.machine.changes(), store.machine.growth());
     let voters = Voters::default();
     let (net, queues) = open_endpoint(&options, &identity, (&view, &voters))?;
     let address = address(&options, net.as_ref().map(|(endpoint, _)| endpoint));
@@ -141,9 +142,10 @@ async fn open_node(
     let raft = Box::pin(raft).await.map_err(|error| OpenError::Raft(error.to_string()))?;
     bootstrap(&raft, &identity, &address, &disk_space).await?;
     let feeds = Arc::new(Feeds::new(feed, options.timings.suspect_after));
-    let mode = Mode::Origin { raft, feeds };
-    let inner = new_inner(options, identity, mode, view, (net, links, voters));
+    let mode = Mode::Origin { raft: raft.clone(), feeds };
+    let inner = new_inner(options, identity, mode, (view, changes), (net, links, voters));
     let inner = Arc::new(Inner { application, disk_space, ..inner });
+    spawn(&inner, super::compaction::run(raft, growth));
     start(&inner, queues).await;
     Ok(Cluster { inner })
 }
@@ -158,16 +160,18 @@ async fn open_relay(
     }
     let folder = identity.folder().path().to_owned();
     let follower = Follower::new(blocking(move || relay_cache::load(&folder)).await?);
-    let (sender, view) = tokio_watch::channel(Arc::new(follower.view()));
+    let views = Views::default();
+    views.publish(Arc::new(follower.view()));
+    let (view, changes) = (views.all(), views.changes());
     let voters = Voters::default();
     let (net, queues) = open_endpoint(&options, &identity, (&view, &voters))?;
     let own = address(&options, net.as_ref().map(|(endpoint, _)| endpoint));
     let links = Arc::new(Links::new(net.clone(), seed(&options, &own)));
     let upstream = Arc::new(Upstream::new());
     let mode = Mode::Relay(upstream.clone());
-    let inner = Arc::new(new_inner(options, identity, mode, view, (net, links, voters)));
+    let inner = Arc::new(new_inner(options, identity, mode, (view, changes), (net, links, voters)));
     let keep_alive = keep_alive(&inner.options);
-    let follow = upstream::run(inner.clone(), upstream, follower, sender, keep_alive);
+    let follow = upstream::run(inner.clone(), upstream, follower, views, keep_alive);
     spawn(&inner, follow);
     start(&inner, queues).await;
     Ok(Cluster { inner })
@@ -177,7 +181,7 @@ fn new_inner(
     options: ClusterOptions,
     identity: Arc<Identity>,
     mode: Mode,
-    view: tokio_watch::Receiver<Arc<View>>,
+    (view, changes): (tokio_watch::Receiver<Arc<View>>, tokio_watch::Receiver<Arc<View>>),
     (net, links, voters_seen): (Net, Arc<Links>, Voters),
 ) -> Inner {
     let detector = DetectorOptions {
@@ -202,6 +206,7 @@ fn new_inner(
         options,
         mode,
         view,
+        changes,
         net,
         links,
     }
@@ -315,9 +320,9 @@ pub(super) fn raft_config(timings: &Timings) -> Result<Config, OpenError> {
         election_timeout_min: ms(timings.election.0),
         election_timeout_max: ms(timings.election.1),
         max_payload_entries: ENTRIES_MAX,
-        // A replica that is fewer entries behind catches up without a snapshot.
-        max_in_snapshot_log_to_keep: 1_000,
-        snapshot_policy: SnapshotPolicy::LogsSinceLast(5_000),
+        // Both are left to `compaction`.
+        max_in_snapshot_log_to_keep: u64::MAX,
+        snapshot_policy: SnapshotPolicy::Never,
         ..crate::raft::safe_config()
     };
     config.validate().map_err(|error| OpenError::Timings(error.to_string()))

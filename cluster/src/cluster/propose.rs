@@ -11,7 +11,7 @@ use openraft::errors::{ClientWriteError, LinearizableReadError, RaftError};
 
 use super::upstream::Upstream;
 use super::{Fault, Inner};
-use crate::command::{Answer, Command, NodeState};
+use crate::command::{Answer, Command, NodeState, Role};
 use crate::control::messages::{Request, Response};
 use crate::endpoint::Alpn;
 use crate::id::NodeId;
@@ -190,7 +190,7 @@ impl Inner {
         if leader.is_some() {
             return leader;
         }
-        let mut live = self.links.all(Alpn::Control);
+        let mut live = self.links.to_origins();
         live.retain(|(_, link)| link.live().is_some());
         live.sort_by_key(|(node, _)| *node);
         let turn = turn.checked_rem(live.len())?;
@@ -229,7 +229,11 @@ impl Inner {
     ) -> BoxFuture<'a, Response> {
         Box::pin(async move {
             let address = self.address_of(node);
-            let link = self.links.to(Alpn::Control, node, &address);
+            let is_to_relay = self.view().node(node).is_some_and(|it| it.info.role == Role::Relay);
+            let link = match is_to_relay || self.upstream().is_some() {
+                true => self.links.on_demand(node, &address),
+                false => self.links.to(Alpn::Control, node, &address),
+            };
             if link.live().is_none() && link.wait(within).await.is_none() {
                 return Response::NotLeader { leader: None };
             }

@@ -50,12 +50,13 @@ impl Admit for Admission {
 
 /// Keeps this node's directory entry and its links up to date until it stops.
 pub(super) async fn run(cluster: Arc<Inner>, info: NodeInfo) {
-    let mut view = cluster.view.clone();
+    let mut view = cluster.changes.clone();
     loop {
-        // A busy directory changes a thousand times per second, its node list rarely.
+        // Streams may change many times a second, and the nodes rarely do.
         tokio::time::sleep(POLL_INTERVAL_MIN).await;
         let seen = view.borrow_and_update().clone();
         update_links(&cluster, &seen);
+        cluster.links.close_idle();
         let registered = seen.node(info.id).is_some_and(|node| node.info == info);
         if registered {
             until_not_alone(&cluster).await;

@@ -25,8 +25,8 @@ use crate::state::State;
 use crate::store::relay_cache::CacheWriter;
 use crate::transport::hello::frames;
 use crate::transport::link::{LiveConnection, request_on};
-use crate::transport::wire::{self, CONTROL_MAX, SNAPSHOT_MAX, WireError};
-use crate::view::View;
+use crate::transport::wire::{self, CONTROL_MAX, DIRECTORY_MAX, WireError};
+use crate::view::{View, Views};
 
 /// Initial and maximum backoff between failed searches.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
@@ -178,7 +178,7 @@ struct Relay {
     cluster: Arc<Inner>,
     upstream: Arc<Upstream>,
     follower: Follower,
-    view: watch::Sender<Arc<View>>,
+    views: Views,
     current: Option<Current>,
     /// The running search, if any.
     searching: JoinSet<Option<Opened>>,
@@ -192,7 +192,7 @@ pub(super) async fn run(
     cluster: Arc<Inner>,
     upstream: Arc<Upstream>,
     follower: Follower,
-    view: watch::Sender<Arc<View>>,
+    views: Views,
     keep_alive: Duration,
 ) {
     let cache = CacheWriter::new(cluster.identity.folder().path(), Instant::now());
@@ -200,7 +200,7 @@ pub(super) async fn run(
         cluster,
         upstream,
         follower,
-        view,
+        views,
         current: None,
         searching: JoinSet::new(),
         backoff: BACKOFF.0,
@@ -247,7 +247,7 @@ impl Relay {
     fn publish(&mut self) {
         let view = Arc::new(self.follower.view());
         *self.upstream.newest.lock() = self.follower.at().map(|at| (at, view.clone()));
-        self.view.send_replace(view);
+        self.views.publish(view);
     }
 
     fn set_leadership(&mut self, leadership: Leadership) {
@@ -357,7 +357,7 @@ async fn next(receive: &mut RecvStream, reset: bool) -> Result<Incoming, String>
         Message::Leadership(leadership) => Incoming::Leadership(leadership),
         Message::Opening { .. } => return Err("a second opening".into()),
         Message::Snapshot { at, length } => {
-            let bytes = wire::read_bytes(receive, length, SNAPSHOT_MAX).await;
+            let bytes = wire::read_bytes(receive, length, DIRECTORY_MAX).await;
             let bytes = bytes.map_err(|error| error.to_string())?;
             let read = tokio::task::spawn_blocking(move || State::decode(&bytes)).await;
             let state = read.map_err(|error| error.to_string())?;

@@ -145,7 +145,7 @@ impl Inner {
 
 /// On an origin: shuts older origins and programs out, each time the cluster requires a later version.
 pub(super) async fn enforce(cluster: Arc<Inner>) {
-    let mut views = cluster.view.clone();
+    let mut views = cluster.changes.clone();
     let mut enforced = 0;
     loop {
         let raised = views.wait_for(|view| view.required_version() > enforced).await;

@@ -10,7 +10,9 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::wire::{Position, encode_entry};
-use super::{BATCH_BYTES, BATCH_ENTRIES, BYTES_MAX, ENTRIES_MAX};
+use super::{
+    BATCH_BYTES, BATCH_ENTRIES, BYTES_MAX, ENTRIES_MAX, QUIET_ENTRIES_MAX, QUIET_INTERVAL,
+};
 use crate::command::Command;
 use crate::view::View;
 
@@ -57,6 +59,8 @@ struct Ring {
     bytes: usize,
     /// The latest published state and its position.
     state: Option<(Position, Arc<View>)>,
+    /// Only reservations have changed in the directory since the entry of this index.
+    changed_at: u64,
 }
 
 impl Ring {
@@ -79,6 +83,7 @@ impl Ring {
         self.entries.clear();
         self.bytes = 0;
         self.base = base;
+        self.changed_at = base.map_or(0, |base| base.index);
     }
 
     /// The offset in `entries` of a log index.
@@ -145,7 +150,13 @@ impl FeedLog {
     /// Adds an applied entry. Followers see it after [`FeedLog::publish`].
     pub(crate) fn push(&self, at: Position, command: Option<&Command>) {
         match encode_entry(command) {
-            Ok(bytes) => self.ring.lock().push(at, bytes, command.map_or(0, Command::since)),
+            Ok(bytes) => {
+                let mut ring = self.ring.lock();
+                ring.push(at, bytes, command.map_or(0, Command::since));
+                if command.is_some_and(|command| !matches!(command, Command::Extend { .. })) {
+                    ring.changed_at = at.index;
+                }
+            }
             Err(error) => {
                 tracing::error!(index = at.index, %error, "cannot encode an entry for the feed");
                 self.ring.lock().begin(Some(at));
@@ -153,10 +164,28 @@ impl FeedLog {
         }
     }
 
-    /// Publishes the state at this position.
+    /// Publishes the state at this position. Bids and extended reservations tell a relay nothing that it
+    /// waits for, so followers are woken only for many of them.
     pub(crate) fn publish(&self, at: Position, view: Arc<View>) {
-        self.ring.lock().state = Some((at, view));
-        self.newest.send_replace(Some(at));
+        let changed_at = {
+            let mut ring = self.ring.lock();
+            ring.state = Some((at, view));
+            ring.changed_at
+        };
+        self.newest.send_if_modified(|told| {
+            let is_news = told.is_none_or(|told| {
+                changed_at > told.index || at.index.abs_diff(told.index) >= QUIET_ENTRIES_MAX
+            });
+            if is_news {
+                *told = Some(at);
+            }
+            is_news
+        });
+    }
+
+    /// A follower that has reached this index has the present directory, but for reservations.
+    pub(crate) fn changed_at(&self) -> u64 {
+        self.ring.lock().changed_at
     }
 
     /// Clears the ring after a snapshot was installed.
@@ -178,10 +207,17 @@ impl FeedLog {
         self.ring.lock().state.clone()
     }
 
-    /// Changes whenever a new position is published.
+    /// Changes when followers should be sent the new entries.
     pub(crate) fn newest(&self) -> watch::Receiver<Option<Position>> {
         self.newest.subscribe()
     }
+}
+
+/// Waits until a follower is to be sent what is new. `newest` is from [`FeedLog::newest`].
+pub(crate) async fn await_news(
+    newest: &mut watch::Receiver<Option<Position>>,
+) -> Result<(), watch::error::RecvError> {
+    tokio::time::timeout(QUIET_INTERVAL, newest.changed()).await.unwrap_or(Ok(()))
 }
 
 impl fmt::Debug for FeedLog {

@@ -13,13 +13,13 @@ type Shard<V> = Arc<BTreeMap<StreamName, Arc<V>>>;
 /// A map keyed by stream name. Copies share unchanged shards.
 #[derive(Clone, Debug)]
 pub(crate) struct Shards<V> {
-    shards: Box<[Shard<V>; SHARDS]>,
+    shards: Arc<[Shard<V>; SHARDS]>,
     len: usize,
 }
 
 impl<V> Default for Shards<V> {
     fn default() -> Self {
-        Self { shards: Box::new(std::array::from_fn(|_| Shard::default())), len: 0 }
+        Self { shards: Arc::new(std::array::from_fn(|_| Shard::default())), len: 0 }
     }
 }
 
@@ -42,8 +42,28 @@ impl<V: Clone> Shards<V> {
         self.shards[shard_of(name)].get(name)
     }
 
+    fn shard_mut(&mut self, name: &StreamName) -> &mut BTreeMap<StreamName, Arc<V>> {
+        Arc::make_mut(&mut Arc::make_mut(&mut self.shards)[shard_of(name)])
+    }
+
+    /// The names whose records were added, changed or removed since `earlier` was copied.
+    pub(crate) fn changed_since<'a>(
+        &'a self,
+        earlier: &'a Self,
+    ) -> impl Iterator<Item = &'a StreamName> {
+        let compared = if Arc::ptr_eq(&self.shards, &earlier.shards) { 0 } else { SHARDS };
+        let pairs = self.shards.iter().zip(earlier.shards.iter()).take(compared);
+        pairs.filter(|(new, old)| !Arc::ptr_eq(new, old)).flat_map(|(new, old)| {
+            let differs = |(name, value): &(&StreamName, &Arc<V>)| {
+                old.get(*name).is_none_or(|known| !Arc::ptr_eq(known, value))
+            };
+            let removed = old.keys().filter(|name| !new.contains_key(*name));
+            new.iter().filter(differs).map(|(name, _)| name).chain(removed)
+        })
+    }
+
     pub(crate) fn insert(&mut self, name: StreamName, value: V) {
-        let shard = Arc::make_mut(&mut self.shards[shard_of(&name)]);
+        let shard = self.shard_mut(&name);
         if shard.insert(name, Arc::new(value)).is_none() {
             self.len += 1;
         }
@@ -57,13 +77,13 @@ impl<V: Clone> Shards<V> {
     ) -> Option<T> {
         // Look up first, so that a missing name does not copy the shard.
         self.get(name)?;
-        let shard = Arc::make_mut(&mut self.shards[shard_of(name)]);
+        let shard = self.shard_mut(name);
         shard.get_mut(name).map(|value| change(Arc::make_mut(value)))
     }
 
     pub(crate) fn remove(&mut self, name: &StreamName) -> Option<Arc<V>> {
         self.get(name)?;
-        let removed = Arc::make_mut(&mut self.shards[shard_of(name)]).remove(name);
+        let removed = self.shard_mut(name).remove(name);
         if removed.is_some() {
             self.len -= 1;
         }

@@ -84,6 +84,12 @@ impl StreamRecord {
         self.grant.epoch
     }
 
+    /// Whether it differs from `earlier` in nothing but what an extension changes.
+    pub(crate) fn is_extension_of(&self, earlier: &Self) -> bool {
+        let Self { reserved_to, discontinuity, changed, .. } = *self;
+        *self == Self { reserved_to, discontinuity, changed, ..earlier.clone() }
+    }
+
     pub(super) fn check(&self) -> Result<(), &'static str> {
         if self.grant.epoch == Epoch(0) {
             return Err("the epoch is 0");

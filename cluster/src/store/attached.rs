@@ -8,7 +8,7 @@ use std::{fmt, io};
 
 use bytes::Bytes;
 
-use crate::application::Application;
+use crate::application::{Application, Frozen};
 use crate::id::WallTime;
 
 const VERSION_WITH_APPLICATION: u8 = 2;
@@ -43,17 +43,24 @@ impl Attached {
         }
     }
 
-    pub(super) fn restore(&mut self, snapshot: Bytes) -> io::Result<()> {
-        match self {
-            Self::Present(application) => return application.restore(&snapshot),
-            Self::Absent(state) => *state = snapshot,
+    pub(super) fn freeze(&self) -> Frozen {
+        match self.clone() {
+            Self::Present(application) => application.freeze(),
+            Self::Absent(state) => Box::new(move |bytes| bytes.extend_from_slice(&state)),
         }
-        Ok(())
+    }
+
+    pub(super) async fn restore(&mut self, snapshot: Bytes) -> io::Result<()> {
+        let Self::Present(application) = self.clone() else {
+            *self = Self::Absent(snapshot);
+            return Ok(());
+        };
+        off_thread(move || application.restore(&snapshot)).await
     }
 
     pub(super) async fn sync(&self) -> io::Result<()> {
         let Self::Present(application) = self.clone() else { return Ok(()) };
-        tokio::task::spawn_blocking(move || application.sync()).await.map_err(io::Error::other)?
+        off_thread(move || application.sync()).await
     }
 }
 
@@ -63,17 +70,35 @@ impl fmt::Debug for Attached {
     }
 }
 
-pub(crate) fn join(directory: Vec<u8>, application: &[u8]) -> Vec<u8> {
-    if application.is_empty() {
-        return directory;
+/// Runs work that grows with the state, and would delay heartbeats on this thread.
+pub(super) async fn off_thread<T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    tokio::task::spawn_blocking(work).await.map_err(io::Error::other)?
+}
+
+pub(crate) fn join(directory: &[u8], application: &[u8]) -> Vec<u8> {
+    let mut snapshot = Vec::new();
+    append(&mut snapshot, directory, |bytes| bytes.extend_from_slice(application));
+    snapshot
+}
+
+/// Appends a snapshot to `bytes`, without a second copy of the application's state.
+pub(super) fn append(
+    bytes: &mut Vec<u8>,
+    directory: &[u8],
+    application: impl FnOnce(&mut Vec<u8>),
+) {
+    let start = bytes.len();
+    bytes.push(VERSION_WITH_APPLICATION);
+    bytes.extend((directory.len() as u64).to_be_bytes());
+    let header = start..bytes.len();
+    bytes.extend_from_slice(directory);
+    let directory_end = bytes.len();
+    application(bytes);
+    if bytes.len() == directory_end {
+        bytes.drain(header);
     }
-    [
-        &[VERSION_WITH_APPLICATION][..],
-        &(directory.len() as u64).to_be_bytes(),
-        &directory,
-        application,
-    ]
-    .concat()
 }
 
 /// The directory and the application's state. Anything but version 2 is left to the directory's decoder.

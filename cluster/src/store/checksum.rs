@@ -3,11 +3,13 @@
 //! A record is the CRC-32C (RFC 3720, appendix B.4) of its key and data, followed by the data.
 //! Including the key also detects a record that is stored under the wrong one.
 
-use crc::{CRC_32_ISCSI, Crc};
+use crc::{CRC_32_ISCSI, Crc, Table};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-static CRC: Crc<u32> = Crc::<u32>::new(&CRC_32_ISCSI);
+/// With the larger table it takes a gigabyte in less than a second.
+static CRC: Crc<u32, Table<16>> = Crc::<u32, Table<16>>::new(&CRC_32_ISCSI);
+const SUM_BYTES: usize = 4;
 
 fn sum(key: u64, bytes: &[u8]) -> u32 {
     let mut digest = CRC.digest();
@@ -18,15 +20,21 @@ fn sum(key: u64, bytes: &[u8]) -> u32 {
 
 /// Builds the record of `bytes` for `key`.
 pub(super) fn seal(key: u64, bytes: &[u8]) -> Vec<u8> {
-    let mut record = Vec::with_capacity(4 + bytes.len());
-    record.extend_from_slice(&sum(key, bytes).to_le_bytes());
-    record.extend_from_slice(bytes);
+    seal_appended(key, |record| record.extend_from_slice(bytes))
+}
+
+/// Builds the record of what `append` adds to a buffer.
+pub(super) fn seal_appended(key: u64, append: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
+    let mut record = vec![0; SUM_BYTES];
+    append(&mut record);
+    let (stored, bytes) = record.split_at_mut(SUM_BYTES);
+    stored.copy_from_slice(&sum(key, bytes).to_le_bytes());
     record
 }
 
 /// The data of the record for `key`, or `None` if it is corrupt.
 pub(super) fn unseal(key: u64, record: &[u8]) -> Option<&[u8]> {
-    let (stored, bytes) = record.split_first_chunk::<4>()?;
+    let (stored, bytes) = record.split_first_chunk::<SUM_BYTES>()?;
     (u32::from_le_bytes(*stored) == sum(key, bytes)).then_some(bytes)
 }
 

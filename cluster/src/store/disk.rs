@@ -34,6 +34,8 @@ const QUEUE_MAX: usize = 1_024;
 const BATCH_MAX: usize = 256;
 /// redb's cache size. The log is small and mirrored in memory.
 const CACHE_BYTES: usize = 8 * 1024 * 1024;
+/// A snapshot is synced piece by piece, since a sync of the log may have to wait for it.
+const SNAPSHOT_PIECE_BYTES: usize = 4 * 1024 * 1024;
 /// A slower sync is logged: with such a disk no election completes in time.
 const SLOW: Duration = TURN;
 /// Minimum interval between those warnings.
@@ -163,7 +165,10 @@ fn sync_folder(folder: &Path) -> io::Result<()> {
 fn write_snapshot(folder: &Path, record: &[u8]) -> io::Result<()> {
     let new = folder.join("snapshot.new");
     let mut file = File::create(&new)?;
-    file.write_all(record)?;
+    for piece in record.chunks(SNAPSHOT_PIECE_BYTES) {
+        file.write_all(piece)?;
+        file.sync_data()?;
+    }
     file.sync_all()?;
     fs::rename(&new, folder.join(SNAPSHOT_FILE))?;
     sync_folder(folder)

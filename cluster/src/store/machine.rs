@@ -1,8 +1,8 @@
 //! openraft's state machine: applies entries to `state`, and builds and installs snapshots.
 
-use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::{fmt, io};
 
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _};
@@ -11,15 +11,16 @@ use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::attached::{self, Attached};
-use super::checksum::{seal, unseal};
+use super::attached::{self, Attached, off_thread};
+use super::checksum::{seal_appended, unseal};
+use super::policy::{Gauge, Growth};
 use super::{Journal, StoreError};
-use crate::application::Application;
+use crate::application::{Application, Frozen};
 use crate::command::{Answer, Command};
 use crate::feed::log::FeedLog;
 use crate::raft::{LogId, Snapshot, SnapshotData, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::state::{Directory, SnapshotError, State};
-use crate::view::View;
+use crate::view::{View, Views};
 
 /// The snapshot record's key, for its checksum.
 const SNAPSHOT_KEY: u64 = u64::MAX;
@@ -32,18 +33,24 @@ pub struct StateMachine {
     applied: Option<LogId>,
     membership: StoredMembership,
     snapshots: SnapshotStore,
-    view: watch::Sender<Arc<View>>,
+    views: Views,
     feed: Arc<FeedLog>,
 }
 
 /// Writes a snapshot of the state at the time when the builder was created.
-#[derive(Debug)]
 pub struct SnapshotBuilder {
     directory: Directory,
-    /// With its state at that time.
-    application: (Attached, Bytes),
+    application: Attached,
+    /// The application's state at that time, until it is encoded.
+    frozen: Mutex<Option<Frozen>>,
     meta: SnapshotMeta,
     snapshots: SnapshotStore,
+}
+
+impl fmt::Debug for SnapshotBuilder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SnapshotBuilder").field("meta", &self.meta).finish_non_exhaustive()
+    }
 }
 
 /// The latest snapshot, on disk and in memory. A leader's snapshot may arrive while this node
@@ -54,6 +61,7 @@ struct SnapshotStore {
     /// One is written at a time.
     write_lock: Arc<tokio::sync::Mutex<()>>,
     journal: Arc<dyn Journal>,
+    gauge: Gauge,
 }
 
 impl SnapshotStore {
@@ -65,23 +73,42 @@ impl SnapshotStore {
             return Ok(());
         }
         self.journal.save_snapshot(record).await?;
-        *self.newest.lock() = Some(snapshot.clone());
-        Ok(())
+        let replaced = self.adopt(snapshot.clone());
+        // Giving a gigabyte back to the system takes a while.
+        off_thread(move || {
+            drop(replaced);
+            Ok(())
+        })
+        .await
+    }
+
+    /// Returns the one before.
+    fn adopt(&self, snapshot: Snapshot) -> Option<Snapshot> {
+        self.gauge.set_snapshot_bytes(snapshot.snapshot.len());
+        self.newest.lock().replace(snapshot)
     }
 }
 
-/// A snapshot's record: its metadata, then its data.
-fn record_of(meta: &SnapshotMeta, data: &[u8]) -> io::Result<Bytes> {
-    let mut bytes = postcard::to_stdvec(meta).map_err(io::Error::other)?;
-    bytes.extend_from_slice(data);
-    Ok(seal(SNAPSHOT_KEY, &bytes).into())
+/// The snapshot whose data `append` adds to a buffer, and its record: the metadata, then that data.
+/// The two share their bytes.
+fn with_record(
+    meta: SnapshotMeta,
+    append: impl FnOnce(&mut Vec<u8>),
+) -> io::Result<(Snapshot, Bytes)> {
+    let (encoded_meta, mut data_start) = (postcard::to_stdvec(&meta).map_err(io::Error::other)?, 0);
+    let record = Bytes::from(seal_appended(SNAPSHOT_KEY, |record| {
+        record.extend(encoded_meta);
+        data_start = record.len();
+        append(record);
+    }));
+    Ok((Snapshot { meta, snapshot: record.slice(data_start..) }, record))
 }
 
 impl StateMachine {
     /// Starts from a journal's snapshot, if there is one.
     pub(super) fn recover(
         journal: Arc<dyn Journal>,
-        record: Option<&[u8]>,
+        record: Option<Bytes>,
         file: &Path,
     ) -> Result<Self, StoreError> {
         let damaged = |what: String| StoreError::Corrupted { file: file.to_owned(), what };
@@ -94,17 +121,18 @@ impl StateMachine {
                 newest: Arc::default(),
                 write_lock: Arc::default(),
                 journal,
+                gauge: Gauge::default(),
             },
-            view: watch::Sender::default(),
+            views: Views::default(),
             feed: Arc::default(),
         };
         if let Some(record) = record {
-            let bytes = unseal(SNAPSHOT_KEY, record)
+            let bytes = unseal(SNAPSHOT_KEY, &record)
                 .ok_or_else(|| damaged("its checksum is wrong".into()))?;
             let (meta, data) = postcard::take_from_bytes::<SnapshotMeta>(bytes)
                 .map_err(|e| damaged(e.to_string()))?;
             let (directory, application) = attached::split(data);
-            machine.application = Attached::Absent(Bytes::copy_from_slice(application));
+            machine.application = Attached::Absent(record.slice_ref(application));
             machine.state = State::decode(directory).map_err(|error| match error {
                 SnapshotError::Version(version) => StoreError::TooNew {
                     file: file.to_owned(),
@@ -113,8 +141,7 @@ impl StateMachine {
                 SnapshotError::Damaged(what) => damaged(what),
             })?;
             machine.adopt(&meta);
-            let snapshot = Bytes::copy_from_slice(data);
-            *machine.snapshots.newest.lock() = Some(Snapshot { meta, snapshot });
+            machine.snapshots.adopt(Snapshot { meta, snapshot: record.slice_ref(data) });
         }
         Ok(machine)
     }
@@ -135,7 +162,19 @@ impl StateMachine {
     /// The state as readers see it.
     #[must_use]
     pub fn view(&self) -> watch::Receiver<Arc<View>> {
-        self.view.subscribe()
+        self.views.all()
+    }
+
+    /// Like [`Self::view`], signalled only when the directory has changed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn changes(&self) -> watch::Receiver<Arc<View>> {
+        self.views.changes()
+    }
+
+    /// Signals when a snapshot is due.
+    pub(crate) fn growth(&self) -> watch::Receiver<Growth> {
+        self.snapshots.gauge.subscribe()
     }
 
     /// The entries retained for relays.
@@ -149,13 +188,14 @@ impl StateMachine {
         if let Some(applied) = self.applied {
             self.feed.publish(applied.into(), view.clone());
         }
-        self.view.send_replace(view);
+        self.views.publish(view);
     }
 
     /// Adopts a snapshot's metadata and publishes the state.
     fn adopt(&mut self, meta: &SnapshotMeta) {
         self.applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
+        self.snapshots.gauge.restart();
         self.feed.begin(self.applied.map(Into::into));
         self.publish();
     }
@@ -184,6 +224,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 }
             };
             let log_id = entry.log_id();
+            self.snapshots.gauge.add_entry(match &entry.payload {
+                EntryPayload::Normal(Command::Batch { batch, .. }) => batch.len(),
+                _ => 0,
+            });
             let answer = match entry.payload {
                 EntryPayload::Normal(Command::Batch { now, batch }) => {
                     let answer = self.application.apply(now, &batch)?;
@@ -221,9 +265,11 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
+        self.snapshots.gauge.restart();
         SnapshotBuilder {
             directory: self.state.directory(),
-            application: (self.application.clone(), self.application.snapshot()),
+            application: self.application.clone(),
+            frozen: Mutex::new(Some(self.application.freeze())),
             meta: SnapshotMeta {
                 last_log_id: self.applied,
                 last_membership: self.membership.clone(),
@@ -237,15 +283,18 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         meta: &SnapshotMeta,
         snapshot: SnapshotData,
     ) -> Result<(), io::Error> {
-        let invalid = |e: SnapshotError| io::Error::new(io::ErrorKind::InvalidData, e);
-        let (directory, application) = attached::split(&snapshot);
-        let state = State::decode(directory).map_err(invalid)?;
-        let application = snapshot.slice_ref(application);
+        let received = meta.clone();
+        let read = off_thread(move || {
+            let invalid = |e: SnapshotError| io::Error::new(io::ErrorKind::InvalidData, e);
+            let state = State::decode(attached::split(&snapshot).0).map_err(invalid)?;
+            Ok((state, with_record(received, |record| record.extend_from_slice(&snapshot))?))
+        });
+        let (state, (snapshot, record)) = read.await?;
         self.application.sync().await?;
-        let record = record_of(meta, &snapshot)?;
-        self.snapshots.save(&Snapshot { meta: meta.clone(), snapshot }, record).await?;
+        self.snapshots.save(&snapshot, record).await?;
         self.state = state;
-        self.application.restore(application)?;
+        let data = snapshot.snapshot;
+        self.application.restore(data.slice_ref(attached::split(&data).1)).await?;
         self.adopt(meta);
         Ok(())
     }
@@ -259,16 +308,15 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     type SnapshotData = SnapshotData;
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
-        // Takes tens of milliseconds for a full table, which would delay heartbeats on this thread.
         let (directory, meta) = (self.directory.clone(), self.meta.clone());
-        let (application, state) = self.application.clone();
-        application.sync().await?;
-        let built = tokio::task::spawn_blocking(move || {
-            let data = attached::join(directory.encode().map_err(io::Error::other)?, &state);
-            Ok::<_, io::Error>((record_of(&meta, &data)?, Bytes::from(data)))
+        let frozen = self.frozen.lock().take();
+        let frozen = frozen.ok_or_else(|| io::Error::other("the snapshot was built already"))?;
+        self.application.sync().await?;
+        let built = off_thread(move || {
+            let directory = directory.encode().map_err(io::Error::other)?;
+            with_record(meta, |record| attached::append(record, &directory, frozen))
         });
-        let (record, data) = built.await.map_err(io::Error::other)??;
-        let snapshot = Snapshot { meta: self.meta.clone(), snapshot: data };
+        let (snapshot, record) = built.await?;
         self.snapshots.save(&snapshot, record).await?;
         Ok(snapshot)
     }

@@ -13,7 +13,7 @@ use crate::command::Role;
 use crate::feed::wire::Position;
 use crate::id::NodeId;
 use crate::state::State;
-use crate::transport::wire::SNAPSHOT_MAX;
+use crate::transport::wire::DIRECTORY_MAX;
 use crate::view::View;
 
 /// Name of the file.
@@ -109,7 +109,7 @@ fn replace(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
 pub(crate) fn load(folder: &Path) -> Option<(Position, State)> {
     let path = folder.join(FILE);
     let length = usize::try_from(std::fs::metadata(&path).ok()?.len()).ok()?;
-    let read = (length <= SNAPSHOT_MAX).then(|| std::fs::read(&path).ok()).flatten();
+    let read = (length <= DIRECTORY_MAX).then(|| std::fs::read(&path).ok()).flatten();
     let state = read.as_deref().and_then(parse);
     if state.is_none() {
         tracing::warn!(path = %path.display(), "ignoring a damaged directory cache");

@@ -1,4 +1,5 @@
-//! Persistent connections, one per peer and protocol, that reconnect when they break.
+//! Connections, one per peer and protocol, that reconnect when they break. Those between origins are
+//! permanent, and others close when they are idle.
 
 #![allow(clippy::disallowed_methods, reason = "driver: times its reconnections")]
 
@@ -35,6 +36,9 @@ const OWN_SEED_RETRY: Duration = Duration::from_secs(60);
 /// addresses.
 const REFUSAL_LIFETIME: Duration = Duration::from_secs(20);
 
+/// A link on demand closes this long after its last request began.
+const IDLE_AFTER: Duration = Duration::from_secs(20);
+
 /// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RequestError {
@@ -67,10 +71,11 @@ struct Common {
     alternatives: Mutex<HashMap<NodeId, String>>,
 }
 
-/// A persistent connection.
+/// A connection that is opened again when it breaks.
 pub(crate) struct Link {
     node: NodeId,
     alpn: Alpn,
+    is_permanent: bool,
     address: Mutex<String>,
     /// The address at which the peer was reached, if it is not the listed one.
     found_at: Mutex<Option<String>>,
@@ -214,7 +219,8 @@ impl Link {
         (address, is_listed): (&str, bool),
     ) -> Result<LiveConnection, ConnectError> {
         let node = is_listed.then_some(self.node);
-        let connected = endpoint.connect(address, self.alpn, node).await;
+        let detects_failures = self.is_permanent && self.alpn == Alpn::Control;
+        let connected = endpoint.connect_as(address, self.alpn, node, detects_failures).await;
         if matches!(connected, Err(ConnectError::Itself))
             && self.common.seed.as_deref() == Some(address)
         {
@@ -309,6 +315,7 @@ pub(crate) struct Links {
 
 struct LinkTask {
     link: Arc<Link>,
+    used_at: tokio::time::Instant,
     _running: DropGuard,
 }
 
@@ -316,7 +323,7 @@ impl Links {
     /// `seed` is `host:port` of any member, tried when no peer is at its listed address.
     pub(crate) fn new(endpoint: Option<(Endpoint, Arc<Registry>)>, seed: Option<String>) -> Links {
         let common = Arc::new(Common { seed, ..Common::default() });
-        let disconnected = Arc::new(Link::new(NodeId(0), Alpn::Raft, "", common.clone()));
+        let disconnected = Arc::new(Link::new((Alpn::Raft, NodeId(0)), "", true, common.clone()));
         *disconnected.error.lock() = ConnectError::Closed.to_string();
         Links { endpoint, links: Mutex::default(), common, disconnected }
     }
@@ -326,19 +333,41 @@ impl Links {
         self.common.seed.as_deref()
     }
 
-    /// Returns the link to a node, creating it or updating its address.
+    /// Returns the permanent link to a node, creating it or updating its address.
     pub(crate) fn to(&self, alpn: Alpn, node: NodeId, address: &str) -> Arc<Link> {
+        self.find_or_open((alpn, node), address, true)
+    }
+
+    /// Like [`Self::to`], for one control request. Without further ones the link closes.
+    pub(crate) fn on_demand(&self, node: NodeId, address: &str) -> Arc<Link> {
+        self.find_or_open((Alpn::Control, node), address, false)
+    }
+
+    /// Closes the links on demand that are no longer used.
+    pub(crate) fn close_idle(&self) {
+        let is_idle =
+            |task: &LinkTask| !task.link.is_permanent && task.used_at.elapsed() > IDLE_AFTER;
+        for (_, task) in self.links.lock().extract_if(|_, task| is_idle(task)) {
+            if let Some(live) = task.link.live() {
+                live.connection.close(0_u32.into(), b"idle");
+            }
+        }
+    }
+
+    fn find_or_open(&self, key: (Alpn, NodeId), address: &str, is_permanent: bool) -> Arc<Link> {
         let Some((endpoint, registry)) = &self.endpoint else { return self.disconnected.clone() };
         let mut links = self.links.lock();
-        if let Some(task) = links.get(&(alpn, node)) {
+        let used_at = tokio::time::Instant::now();
+        if let Some(task) = links.get_mut(&key) {
+            task.used_at = used_at;
             task.link.readdress(address);
             return task.link.clone();
         }
-        let link = Arc::new(Link::new(node, alpn, address, self.common.clone()));
+        let link = Arc::new(Link::new(key, address, is_permanent, self.common.clone()));
         let stop = CancellationToken::new();
         let run = link.clone().run(endpoint.clone(), registry.clone());
         tokio::spawn(stop.clone().run_until_cancelled_owned(run));
-        links.insert((alpn, node), LinkTask { link: link.clone(), _running: stop.drop_guard() });
+        links.insert(key, LinkTask { link: link.clone(), used_at, _running: stop.drop_guard() });
         link
     }
 
@@ -373,6 +402,13 @@ impl Links {
         of.map(|((_, node), task)| (*node, task.link.clone())).collect()
     }
 
+    /// The control links to the other origins.
+    pub(crate) fn to_origins(&self) -> Vec<(NodeId, Arc<Link>)> {
+        let mut links = self.all(Alpn::Control);
+        links.retain(|(_, link)| link.is_permanent);
+        links
+    }
+
     /// The nodes to which there are links.
     pub(crate) fn nodes(&self) -> Vec<NodeId> {
         self.links.lock().keys().map(|(_, node)| *node).collect()
@@ -396,10 +432,16 @@ impl Links {
 }
 
 impl Link {
-    fn new(node: NodeId, alpn: Alpn, address: &str, common: Arc<Common>) -> Link {
+    fn new(
+        (alpn, node): (Alpn, NodeId),
+        address: &str,
+        is_permanent: bool,
+        common: Arc<Common>,
+    ) -> Link {
         Link {
             node,
             alpn,
+            is_permanent,
             address: Mutex::new(address.to_owned()),
             found_at: Mutex::new(None),
             common,

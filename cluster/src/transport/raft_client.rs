@@ -14,7 +14,7 @@ use openraft::raft::{
 
 use super::link::{Link, Links, RequestError};
 use super::raft_messages::{RaftRequest, RaftResponse};
-use super::wire::{self, RAFT_MAX, SNAPSHOT_MAX, WireError};
+use super::wire::{self, RAFT_MAX, WireError};
 use crate::endpoint::Alpn;
 use crate::id::NodeId;
 use crate::raft::{PeerAddress, Snapshot, SnapshotData, SnapshotMeta, TypeConfig, Vote};
@@ -28,8 +28,11 @@ const SNAPSHOT_PRIORITY: i32 = -10;
 /// sometimes takes longer, and resending would not help. Heartbeats use a separate client.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Timeout of a snapshot transfer.
-const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
+/// A snapshot of any size is sent in pieces, each of which must leave within the timeout.
+const PIECE_BYTES: usize = 1024 * 1024;
+const PIECE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long the receiver may take to store and read a snapshot, besides a second for each piece.
+const INSTALL_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Retry interval for an unreachable peer.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
@@ -142,9 +145,7 @@ impl RaftNetworkV2<TypeConfig> for RaftPeer {
         let sent = send_snapshot(&self.link, vote, snapshot.meta, snapshot.snapshot);
         let response = tokio::select! {
             closed = cancel => return Err(StreamingError::Closed(closed)),
-            sent = tokio::time::timeout(SNAPSHOT_TIMEOUT, sent) => {
-                sent.unwrap_or(Err(RequestError::Timeout))
-            }
+            sent = sent => sent,
         };
         match rpc_result(response)? {
             RaftResponse::Snapshot(response) => Ok(response),
@@ -173,20 +174,28 @@ async fn send_snapshot(
     link: &Link,
     vote: Vote,
     meta: SnapshotMeta,
-    bytes: Bytes,
+    mut bytes: Bytes,
 ) -> Result<RaftResponse, RequestError> {
     let Some(live) = link.live() else {
         return Err(RequestError::NotConnected(link.error()));
     };
-    let length = bytes.len();
-    if length > SNAPSHOT_MAX {
-        return Err(WireError::TooLong { length, max: SNAPSHOT_MAX }.into());
-    }
-    let (mut send, mut receive) = live.connection.open_bi().await.map_err(WireError::from)?;
+    let pieces = bytes.len().div_ceil(PIECE_BYTES) as u64;
+    let request = RaftRequest::Snapshot { vote, meta, length: bytes.len() as u64 };
+    let (mut send, mut receive) = within(PIECE_TIMEOUT, live.connection.open_bi()).await?;
     let _ = send.set_priority(SNAPSHOT_PRIORITY);
-    let length = u64::try_from(length).unwrap_or(u64::MAX);
-    wire::write(&mut send, &RaftRequest::Snapshot { vote, meta, length }, RAFT_MAX).await?;
-    send.write_chunk(bytes).await.map_err(WireError::from)?;
+    within(PIECE_TIMEOUT, wire::write(&mut send, &request, RAFT_MAX)).await?;
+    while !bytes.is_empty() {
+        let piece = bytes.split_to(bytes.len().min(PIECE_BYTES));
+        within(PIECE_TIMEOUT, send.write_chunk(piece)).await?;
+    }
     let _ = send.finish();
-    Ok(wire::read(&mut receive, RAFT_MAX).await?)
+    within(INSTALL_TIMEOUT + Duration::from_secs(pieces), wire::read(&mut receive, RAFT_MAX)).await
+}
+
+async fn within<T, E: Into<WireError>>(
+    timeout: Duration,
+    step: impl Future<Output = Result<T, E>>,
+) -> Result<T, RequestError> {
+    let done = tokio::time::timeout(timeout, step).await.map_err(|_| RequestError::Timeout)?;
+    Ok(done.map_err(Into::into)?)
 }

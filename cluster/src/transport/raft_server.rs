@@ -13,7 +13,7 @@ use tokio::sync::{Semaphore, mpsc};
 
 use super::hello::Registry;
 use super::raft_messages::{Candidacy, RaftRequest, RaftResponse};
-use super::wire::{self, RAFT_MAX, SNAPSHOT_MAX, WireError};
+use super::wire::{self, RAFT_MAX, WireError};
 use crate::endpoint::Inbound;
 use crate::id::NodeId;
 use crate::identity::{Refusal, Subject};
@@ -83,7 +83,8 @@ where
             }
             RaftRequest::Snapshot { vote, meta, length } => {
                 let Ok(_permit) = self.snapshots.acquire().await else { return Ok(()) };
-                let bytes = match wire::read_bytes(&mut self.receive, length, SNAPSHOT_MAX).await {
+                // It is as large as the state, which this origin must hold anyway.
+                let bytes = match wire::read_bytes(&mut self.receive, length, usize::MAX).await {
                     Ok(bytes) => bytes,
                     Err(error) => return malformed(&error),
                 };

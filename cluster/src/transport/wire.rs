@@ -14,11 +14,11 @@ pub(crate) const RAFT_MAX: usize = 4 * 1024 * 1024;
 /// Maximum size of a control message: an `Extend` of a thousand streams with the longest names.
 pub(crate) const CONTROL_MAX: usize = 1024 * 1024;
 /// Maximum concurrent requests per connection.
-pub(crate) const REQUESTS_MAX: u32 = 64;
+pub(crate) const REQUESTS_MAX: u32 = 256;
 /// Maximum size of a join request or response, in bytes.
 pub(crate) const JOIN_MAX: usize = 16 * 1024;
-/// Maximum size of a snapshot: twice a million streams with the longest names.
-pub(crate) const SNAPSHOT_MAX: usize = 512 * 1024 * 1024;
+/// Maximum size of the directory that a relay takes: twice a million streams with the longest names.
+pub(crate) const DIRECTORY_MAX: usize = 512 * 1024 * 1024;
 
 /// Why a message could not be sent or received.
 #[derive(Debug, thiserror::Error)]

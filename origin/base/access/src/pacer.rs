@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep_until};
 pub(crate) const CALL_INTERVAL: Duration = Duration::from_millis(100);
 /// Calls that may follow a quiet time at once, so that a few viewers wait for no batch.
 pub(crate) const BURST: u32 = 5;
-/// Calls under way. They share a connection, which carries 64, with the cluster's own requests.
+/// Calls under way. They share a connection with the cluster's own requests.
 const CALLS_MAX: usize = 20;
 
 /// Work that waits for a call.
