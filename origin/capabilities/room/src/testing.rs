@@ -1,11 +1,14 @@
 //! A disk in memory that fills, fails, loses what is not synced, and flips bytes. For tests.
 
+mod sale;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+pub use self::sale::begin_sale;
 use crate::Disk;
 
 const EIO: i32 = 5;

@@ -80,6 +80,14 @@ pub struct SaleLot {
 }
 
 impl SaleLot {
+    /// The length of its texts in the catalogue.
+    #[must_use]
+    pub fn text_bytes(&self) -> usize {
+        let Listing { lot, title, description, image, images, condition, .. } = &self.listing;
+        let optional = [description, image, condition].into_iter().flatten();
+        [lot, title].into_iter().chain(optional).chain(images).map(String::len).sum()
+    }
+
     pub(super) fn state(&self) -> LotState {
         match (self.outcome, self.has_opened) {
             (Some(_), _) => LotState::Closed,

@@ -110,6 +110,12 @@ impl Sale {
         self.lots.iter()
     }
 
+    /// The entry that last changed the terms or the catalogue.
+    #[must_use]
+    pub fn catalogue_revision(&self) -> u64 {
+        self.catalogue
+    }
+
     /// In the catalogue's order. `None` if it has no lot `after`.
     pub fn lots_after(&self, after: Option<&str>) -> Option<impl Iterator<Item = &SaleLot>> {
         let position = |after| self.order.iter().position(|name| name == after);

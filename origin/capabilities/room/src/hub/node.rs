@@ -34,6 +34,8 @@ pub struct Limits {
     pub history_bytes: usize,
     /// Chat messages and questions a second in one room, in the whole cluster. 0: no limit.
     pub chat_rate: u32,
+    /// Size of all sales' catalogues, beyond which no further one is taken.
+    pub catalogue_bytes: usize,
 }
 
 impl Default for Limits {
@@ -45,6 +47,7 @@ impl Default for Limits {
             open_rooms: 100_000,
             history_bytes: 256 << 20,
             chat_rate: 50,
+            catalogue_bytes: 2_048 << 20,
         }
     }
 }

@@ -36,6 +36,8 @@ pub(crate) enum Denial {
     ChatRate { wait_ms: u64 },
     #[error("a room's questions have {0} upvotes at most: delete some questions")]
     UpvotesFull(usize),
+    #[error("the catalogues of all sales have reached {} MiB ([rooms] catalogues): delete the rooms of ended sales", .0 >> 20)]
+    CataloguesFull(usize),
     #[error("a node has listeners in {0} rooms ([rooms] open_rooms)")]
     OpenRooms(usize),
     #[error("this node has reached [rooms] listeners: use another")]
@@ -87,6 +89,7 @@ impl Denial {
             | Self::SlowModeFull(_)
             | Self::ChatRate { .. }
             | Self::UpvotesFull(_)
+            | Self::CataloguesFull(_)
             | Self::OpenRooms(_)
             | Self::Listeners
             | Self::SubjectListeners

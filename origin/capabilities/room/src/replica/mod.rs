@@ -156,8 +156,16 @@ impl Replica {
     /// The encoded state, with the entries that no file holds yet; empty if rooms were never used.
     #[must_use]
     pub fn snapshot(&self) -> Vec<u8> {
+        let mut snapshot = Vec::new();
+        self.freeze()(&mut snapshot);
+        snapshot
+    }
+
+    /// Takes a cheap copy. The function appends its [`Self::snapshot`], while batches go on.
+    pub(crate) fn freeze(&self) -> impl FnOnce(&mut Vec<u8>) + Send + use<> {
         let state = self.state();
-        snapshot::encode(&state.rooms, &state.logs.unwritten)
+        let (rooms, unwritten) = (state.rooms.clone(), state.logs.unwritten.clone());
+        move |bytes| snapshot::append(&rooms, &unwritten, bytes)
     }
 
     /// Replaces the state by a [`Self::snapshot`].
@@ -189,6 +197,8 @@ impl Replica {
                 state.logs.found_defect(room);
             }
         }
+        // Freeing the earlier state takes long.
+        drop(state);
         self.changes.send_replace(());
         self.defects_found.notify_one();
         Ok(())

@@ -33,8 +33,14 @@ struct Named<'a> {
 }
 
 pub(super) fn encode(rooms: &Rooms, unwritten: &Unwritten) -> Vec<u8> {
+    let mut snapshot = Vec::new();
+    append(rooms, unwritten, &mut snapshot);
+    snapshot
+}
+
+pub(super) fn append(rooms: &Rooms, unwritten: &Unwritten, snapshot: &mut Vec<u8>) {
     let encoded = match rooms.extension() {
-        _ if rooms.has_newest_rules => return encode_with_names(rooms, unwritten),
+        _ if rooms.has_newest_rules => return append_with_names(rooms, unwritten, snapshot),
         extension if !rooms.sales().is_empty() => {
             postcard::to_stdvec(&(rooms, FORMAT_WITH_SALES, extension, unwritten, rooms.sales()))
         }
@@ -43,10 +49,10 @@ pub(super) fn encode(rooms: &Rooms, unwritten: &Unwritten) -> Vec<u8> {
         extension => postcard::to_stdvec(&(rooms, FORMAT, extension, unwritten)),
     };
     // Encoding into memory does not fail.
-    encoded.unwrap_or_default()
+    snapshot.append(&mut encoded.unwrap_or_default());
 }
 
-fn encode_with_names(rooms: &Rooms, unwritten: &Unwritten) -> Vec<u8> {
+fn append_with_names(rooms: &Rooms, unwritten: &Unwritten, snapshot: &mut Vec<u8>) {
     let extension = rooms.extension().map(Cow::Borrowed);
     let set_back = Cow::Borrowed(&rooms.set_back);
     let named = Named {
@@ -56,10 +62,10 @@ fn encode_with_names(rooms: &Rooms, unwritten: &Unwritten) -> Vec<u8> {
         counted_polls: Cow::Borrowed(&rooms.counted),
     };
     // Encoding into memory does not fail, and the keys of all maps are texts or numbers.
-    let mut snapshot =
-        postcard::to_stdvec(&(rooms, FORMAT_WITH_NAMES, unwritten)).unwrap_or_default();
-    snapshot.append(&mut serde_json::to_vec(&named).unwrap_or_default());
-    snapshot
+    let by_position = postcard::to_stdvec(&(rooms, FORMAT_WITH_NAMES, unwritten));
+    snapshot.append(&mut by_position.unwrap_or_default());
+    let written = serde_json::to_writer(snapshot, &named);
+    debug_assert!(written.is_ok(), "{written:?}");
 }
 
 pub(super) fn decode(snapshot: &[u8]) -> io::Result<(Rooms, Unwritten)> {

@@ -1,6 +1,7 @@
 //! Applies one committed batch: its notes, then the passing of time, then its operations in order.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use headwater_sale::{Command, Draft};
 
@@ -77,6 +78,7 @@ impl Applying<'_> {
         let changed: BTreeSet<_> = effects.lines.iter().map(|(_, line)| &line.room).collect();
         for room in changed {
             timing::reschedule(state, room);
+            state.catalogue_sizes.update(room, state.sales.get(room).map(Arc::as_ref));
         }
         if let Some(Extension { receivers, .. }) = &mut state.extension {
             for (room, closing) in &effects.closings {
@@ -107,8 +109,8 @@ impl Applying<'_> {
         if matches!(action, Action::PollResult { .. }) && outcome.is_err() {
             return receipt;
         }
-        let displaced = self.state.receipts.insert(key, asked, receipt.clone());
-        if let Some(displaced) = displaced {
+        let keeps_recent = self.state.has_newest_rules;
+        for displaced in self.state.receipts.insert(key, (asked, receipt.clone()), keeps_recent) {
             self.state.set_back.forget_receipt(displaced);
         }
         receipt
@@ -151,7 +153,7 @@ impl Applying<'_> {
     fn perform(&mut self, operation: &Operation) -> Decision {
         let Rooms { rooms, sales, extension, counted, time, .. } = self.state;
         let name = &operation.room;
-        let room = rooms.entry(name.clone()).or_default();
+        let room = Arc::make_mut(rooms.entry(name.clone()).or_default());
         let seq = room.head.seq + 1;
         let mut entry = match extension {
             _ if counted.concerns(operation) => counted.perform(room, operation, *time)?,
@@ -176,11 +178,12 @@ impl Applying<'_> {
         {
             self.check_slot_for(name)?;
             self.state.rooms.entry(name.to_owned()).or_default();
-            self.state.sales.insert(name.to_owned(), SaleRoom::new(secret));
+            self.state.sales.insert(name.to_owned(), Arc::new(SaleRoom::new(secret)));
         }
         let time = self.state.time;
         let clerk = action.clerk.as_deref();
-        let uploads = &mut self.state.sales.get_mut(name).ok_or(SaleRefusal::NoSale)?.uploads;
+        let sale = self.state.sales.get_mut(name).ok_or(SaleRefusal::NoSale)?;
+        let uploads = &mut Arc::make_mut(sale).uploads;
         uploads.drop_expired(time);
         match &action.request {
             SaleRequest::Command(command) => self.run_command(name, command, clerk),
@@ -205,8 +208,8 @@ impl Applying<'_> {
         {
             return Err(SaleRefusal::LotExists { index: index as u32 }.into());
         }
-        let room = self.state.rooms.get_mut(name).ok_or(SaleRefusal::NoSale)?;
-        let sale = self.state.sales.get_mut(name).ok_or(SaleRefusal::NoSale)?;
+        let room = Arc::make_mut(self.state.rooms.get_mut(name).ok_or(SaleRefusal::NoSale)?);
+        let sale = Arc::make_mut(self.state.sales.get_mut(name).ok_or(SaleRefusal::NoSale)?);
         if sale.is_banned(command, clerk.is_some(), &room.bans) {
             return Err(Refusal::Banned);
         }

@@ -6,6 +6,7 @@
 
 mod applying;
 mod batch;
+mod catalogue_sizes;
 mod clock;
 mod counted;
 mod effects;

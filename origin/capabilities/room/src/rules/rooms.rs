@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
+use std::sync::Arc;
 
 use headwater_sale::Outbid;
 use serde::{Deserialize, Serialize};
 
 use super::applying::Applying;
+use super::catalogue_sizes::CatalogueSizes;
 use super::extension::Extension;
 use super::receipts::Receipts;
 use super::schedule::Schedule;
@@ -20,12 +22,12 @@ use crate::entry::{Head, Members};
 /// Keeps the answer to a batch below the cluster's message limit. That is some thousand bidders.
 const OUTBID_BYTES_MAX: usize = 128 << 10;
 
-/// All rooms.
+/// All rooms. Copies share the rooms that have not changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rooms {
     /// The latest batch's time, in milliseconds since 1970. Only the newest rules set it back.
     pub(super) time: u64,
-    pub(super) rooms: BTreeMap<String, Room>,
+    pub(super) rooms: BTreeMap<String, Arc<Room>>,
     /// The rooms with a lot that opens or closes by time.
     pub(super) timed: BTreeSet<String>,
     /// Bidders may have been locked out by an election since the latest batch.
@@ -48,25 +50,28 @@ pub struct Rooms {
     pub(crate) counted: CountedPolls,
     #[serde(skip)]
     pub(super) schedule: Schedule,
+    #[serde(skip)]
+    pub(super) catalogue_sizes: CatalogueSizes,
 }
 
-pub(crate) type Sales = BTreeMap<String, SaleRoom>;
+pub(crate) type Sales = BTreeMap<String, Arc<SaleRoom>>;
 
 impl Rooms {
     /// A room, once the operator has put something into it.
     #[must_use]
     pub fn room(&self, name: &str) -> Option<&Room> {
-        self.rooms.get(name)
+        self.rooms.get(name).map(Arc::as_ref)
     }
 
     /// All rooms, by name.
     pub fn iter(&self) -> impl Iterator<Item = (&String, &Room)> {
-        self.rooms.iter()
+        self.rooms.iter().map(|(name, room)| (name, &**room))
     }
 
     /// The rooms whose names follow `name`.
     pub(crate) fn after(&self, name: &str) -> impl Iterator<Item = (&String, &Room)> {
-        self.rooms.range::<str, _>((Bound::Excluded(name), Bound::Unbounded))
+        let following = self.rooms.range::<str, _>((Bound::Excluded(name), Bound::Unbounded));
+        following.map(|(name, room)| (name, &**room))
     }
 
     /// The end of a room's log, which is empty if there is no such room.
@@ -93,7 +98,12 @@ impl Rooms {
     }
 
     pub(crate) fn sale(&self, room: &str) -> Option<&SaleRoom> {
-        self.sales.get(room)
+        self.sales.get(room).map(Arc::as_ref)
+    }
+
+    /// About how much memory all catalogues take.
+    pub(crate) fn catalogue_bytes(&self) -> usize {
+        self.catalogue_sizes.total
     }
 
     /// `None` unless the poll is a counted one.
@@ -145,6 +155,9 @@ impl Rooms {
     /// Completes a state that was decoded.
     pub(crate) fn complete(&mut self, extension: Option<Extension>, sales: Sales) {
         self.extension = extension;
+        for (name, room) in &sales {
+            self.catalogue_sizes.update(name, Some(room));
+        }
         self.sales = sales;
         self.schedule = Schedule::default();
     }
@@ -205,6 +218,7 @@ impl Rooms {
     pub(crate) fn delete(&mut self, name: &str) {
         self.rooms.remove(name);
         self.sales.remove(name);
+        self.catalogue_sizes.update(name, None);
         self.counted.forget(name);
         timing::reschedule(self, name);
         if let Some(extension) = &mut self.extension {

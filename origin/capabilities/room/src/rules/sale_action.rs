@@ -42,6 +42,11 @@ pub(crate) enum SaleRequest {
 }
 
 impl SaleRequest {
+    /// Whether it brings a catalogue, or a part of one.
+    pub(crate) fn lists_lots(&self) -> bool {
+        matches!(self, Self::Upload { .. } | Self::Command(Command::List { .. }))
+    }
+
     /// Whether postcard would leave a part of it out.
     fn has_named_members(&self) -> bool {
         if matches!(self, Self::Command(Command::Bid(_) | Command::Register { .. })) {

@@ -6,6 +6,7 @@
 //! confirmations break off, it is extended.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use headwater_sale::{Command, LotCommand, Moment, Timer};
 
@@ -130,7 +131,7 @@ pub(crate) fn suspend_overdue(
     }
     let time = state.time.max(now);
     for name in state.timed.clone() {
-        let Some(room) = state.rooms.get_mut(&name) else { continue };
+        let Some(room) = state.rooms.get_mut(&name).map(Arc::make_mut) else { continue };
         let mut log = Log { room: &name, head: &mut room.head, time, effects };
         for (lot_name, lot) in &mut room.lots {
             if lot.suspend(now) {
@@ -138,7 +139,7 @@ pub(crate) fn suspend_overdue(
                 suspended.push((name.clone(), lot_name.clone()));
             }
         }
-        if let Some(sale) = state.sales.get_mut(&name) {
+        if let Some(sale) = state.sales.get_mut(&name).map(Arc::make_mut) {
             for lot in sale.sale.overdue(now) {
                 sale.run_due(&Command::Lot(lot.clone(), LotCommand::Suspend), &mut log);
                 suspended.push((name.clone(), lot));
@@ -165,7 +166,7 @@ pub(super) fn pass_time(state: &mut Rooms, notes: &[Note], effects: &mut Effects
     let is_due = |(from, _): &(u64, &String)| *from <= time || follows_election;
     let attended: Vec<_> = state.schedule.iter().take_while(is_due).collect();
     for (_, name) in attended.iter().copied() {
-        let Some(room) = state.rooms.get_mut(name) else { continue };
+        let Some(room) = state.rooms.get_mut(name).map(Arc::make_mut) else { continue };
         let mut moment = Moment { time, confirmed: time, outage_margin: None };
         if let Some(clock) = clock {
             moment.confirmed = clock.confirmed;
@@ -177,7 +178,7 @@ pub(super) fn pass_time(state: &mut Rooms, notes: &[Note], effects: &mut Effects
         } else if outages.concern(name) {
             moment.outage_margin = Some(MARGIN_MS);
         }
-        advance(name, room, state.sales.get_mut(name), moment, effects);
+        advance(name, room, state.sales.get_mut(name).map(Arc::make_mut), moment, effects);
     }
     let is_watching = attended
         .into_iter()

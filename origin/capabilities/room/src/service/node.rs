@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use headwater_access::{AccessRequest, Action, Protocol};
-use headwater_cluster::application::Application;
+use headwater_cluster::application::{Application, Frozen};
 use headwater_cluster::command::{FIRST_REQUIRED_VERSION, NAMED_SALES_VERSION, NodeState, Role};
 use headwater_cluster::id::{NodeId, WallTime};
 use headwater_cluster::view::View;
@@ -34,8 +34,7 @@ pub(super) struct Surroundings {
     pub(super) context: Arc<Context>,
     pub(super) tree: Arc<dyn RelayTree>,
     pub(super) events: Arc<dyn Events>,
-    /// With the index of the view that it is from.
-    pub(super) placement: Mutex<(u64, Placement)>,
+    pub(super) placement: Mutex<KnownPlacement>,
 }
 
 /// The event for an entry of a room's log. It depends on nothing else.
@@ -66,12 +65,28 @@ fn spread(room: &StreamName, origins: &[u64]) -> Option<u64> {
     origins.iter().copied().max_by_key(|origin| hash([name, *origin]))
 }
 
-fn placement_of(view: &View) -> Placement {
-    let nodes = view.nodes().flat_map(|node| [node.info.id.0, node.state() as u64]);
-    let owners = view.streams().map(|(_, record)| hash([record.claimant.node.0, record.epoch().0]));
-    Placement {
-        nodes: hash(nodes.chain([view.config().version])),
-        streams: owners.fold(0, u64::wrapping_add),
+/// The placement, as of a view.
+#[derive(Default)]
+pub(super) struct KnownPlacement(Arc<View>, Placement);
+
+impl KnownPlacement {
+    /// Visits only the streams that have changed.
+    fn follow(&mut self, view: Arc<View>) -> Placement {
+        let Self(known, placement) = self;
+        if Arc::ptr_eq(known, &view) {
+            return *placement;
+        }
+        let nodes = view.nodes().flat_map(|node| [node.info.id.0, node.state() as u64]);
+        placement.nodes = hash(nodes.chain([view.config().version]));
+        for stream in view.streams_changed_since(known) {
+            let owner_in = |view: &View| {
+                view.stream(stream).map_or(0, |it| hash([it.claimant.node.0, it.epoch().0]))
+            };
+            placement.streams =
+                placement.streams.wrapping_add(owner_in(&view)).wrapping_sub(owner_in(known));
+        }
+        *known = view;
+        *placement
     }
 }
 
@@ -200,6 +215,7 @@ impl Node for Surroundings {
         limits.chat_rate = rooms.chat_rate;
         limits.open_rooms = rooms.open_rooms as usize;
         limits.history_bytes = usize::try_from(rooms.history.0).unwrap_or(usize::MAX);
+        limits.catalogue_bytes = usize::try_from(rooms.catalogues.0).unwrap_or(usize::MAX);
         limits
     }
 
@@ -226,12 +242,8 @@ impl Node for Surroundings {
     }
 
     fn placement(&self) -> Option<Placement> {
-        let (view, mut cached) =
-            (self.context.cluster.view().borrow().clone(), self.placement.lock());
-        if cached.0 != view.index() {
-            *cached = (view.index(), placement_of(&view));
-        }
-        Some(cached.1)
+        let view = self.context.cluster.view().borrow().clone();
+        Some(self.placement.lock().follow(view))
     }
 
     async fn all_origins_are_current(&self) -> bool {
@@ -304,6 +316,10 @@ impl Application for Replicated {
 
     fn snapshot(&self) -> Vec<u8> {
         self.0.snapshot()
+    }
+
+    fn freeze(&self) -> Frozen {
+        Box::new(self.0.freeze())
     }
 
     fn restore(&self, snapshot: &[u8]) -> io::Result<()> {

@@ -211,3 +211,31 @@ async fn a_listener_that_asks_for_the_current_lot_gets_no_other_at_first() {
     pass(1.0).await;
     assert_eq!(arrived(&mut listeners[1], "lot")[0]["lot"], "9");
 }
+
+#[tokio::test(start_paused = true)]
+async fn catalogues_beyond_their_limit_are_refused_by_its_name_until_a_room_is_deleted() {
+    let long = |lot: &str| Listing { description: Some("x".repeat(4_000)), ..listing(lot) };
+    let world = sales::begin(vec![long("1"), long("2")]).await;
+    let size = |node| world.replica(node).rooms().catalogue_bytes();
+    let two_lots = size(1);
+    assert!((9_400..9_600).contains(&two_lots), "{two_lots}");
+    world.restart(2);
+    assert_eq!(size(2), two_lots);
+
+    world.shared.lock().limits.catalogue_bytes = two_lots;
+    let refused = sales::clerk(&world, RELAY).list(&[long("3")], false).await.err().unwrap();
+    assert!(refused.detail.contains("[rooms] catalogues"), "{refused}");
+    sales::on_lot(&world, "1", LotCommand::Open).await;
+    world.replica(1).rooms().delete(ROOM);
+    assert_eq!(size(1), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_snapshot_has_the_state_of_its_beginning_while_bids_go_on() {
+    let world = with_open_lots(2).await;
+    let (before, frozen) = (world.replica(1).snapshot(), world.replica(1).freeze());
+    sales::on_lot(&world, "1", LotCommand::Wait).await;
+    let mut snapshot = Vec::new();
+    frozen(&mut snapshot);
+    assert!(snapshot == before && snapshot != world.replica(1).snapshot());
+}
