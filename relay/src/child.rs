@@ -20,6 +20,12 @@ const KEYFRAME_REQUEST_INTERVAL: Duration = Duration::from_millis(200);
 /// Maximum number of tracks whose last request is remembered; a connection carries far fewer.
 const KEYFRAME_REQUESTS_KEPT_MAX: usize = 16_384;
 
+/// Interval of pings on a hop that carries nothing.
+const QUIET_PING_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Pings at the usual interval that a new hop begins with, to measure the parent's clock.
+const FIRST_PINGS: u32 = 10;
+
 /// Names and timings of a child's end.
 #[derive(Clone, Debug)]
 pub struct ChildOptions {
@@ -29,7 +35,8 @@ pub struct ChildOptions {
     pub version: String,
     /// Whether the parent is to announce its streams.
     pub announcements: bool,
-    /// Interval of pings, which measure the parent's clock and show that it is alive.
+    /// Interval of pings, which measure the parent's clock and show that it is alive. Without an
+    /// open request there is one a second.
     pub ping_interval: Duration,
     /// A parent that has sent nothing for this long counts as silent.
     pub silent_after: Duration,
@@ -89,6 +96,9 @@ pub struct Child {
     heard: Instant,
     silent: bool,
     next_ping: Instant,
+    pings: u32,
+    /// Whether pings are rare.
+    is_quiet: bool,
     clock: ClockOffset,
     keyframe_requests: HashMap<(u64, u64), Instant>,
     out: VecDeque<ChildOutput>,
@@ -112,6 +122,8 @@ impl Child {
             heard: now,
             silent: false,
             next_ping: now,
+            pings: 0,
+            is_quiet: false,
             clock: ClockOffset::default(),
             keyframe_requests: HashMap::new(),
             out: VecDeque::from([ChildOutput::Send(hello)]),
@@ -126,6 +138,9 @@ impl Child {
     /// When [`Self::tick`] is due.
     #[must_use]
     pub fn wake_at(&self) -> Instant {
+        if self.is_quiet && !self.open.is_empty() {
+            return self.heard;
+        }
         let silent_at = self.heard + self.silent_after();
         if self.silent { self.next_ping } else { self.next_ping.min(silent_at) }
     }
@@ -274,8 +289,13 @@ impl Child {
         // Time for which this process itself was suspended does not count as the parent's silence.
         let late = now.saturating_duration_since(self.wake_at());
         self.heard = (self.heard + late).min(now);
+        if self.is_quiet && !self.open.is_empty() {
+            (self.heard, self.next_ping) = (now, now);
+        }
         if now >= self.next_ping {
-            self.next_ping = now + self.options.ping_interval;
+            self.pings = self.pings.saturating_add(1);
+            self.is_quiet = self.open.is_empty() && self.pings > FIRST_PINGS && self.answers(now);
+            self.next_ping = now + self.ping_interval();
             self.send(Message::Ping { sent: wall, load });
         }
         let silent = now.saturating_duration_since(self.heard) >= self.silent_after();
@@ -286,10 +306,20 @@ impl Child {
         }
     }
 
+    /// Whether the parent is heard, or a quiet hop still waits for it.
+    fn answers(&self, now: Instant) -> bool {
+        !self.silent && now < self.heard + self.silent_after()
+    }
+
+    fn ping_interval(&self) -> Duration {
+        let least = if self.is_quiet { QUIET_PING_INTERVAL } else { Duration::ZERO };
+        self.options.ping_interval.max(least)
+    }
+
     /// Maximum silence of the parent. If one packet is lost on an idle hop, the next answer shows
     /// it, half a round trip later.
     fn silent_after(&self) -> Duration {
-        let lost = self.clock.round_trip().map(|it| 2 * self.options.ping_interval + it + it / 2);
+        let lost = self.clock.round_trip().map(|it| 2 * self.ping_interval() + it + it / 2);
         self.options.silent_after.max(lost.unwrap_or_default())
     }
 
@@ -363,6 +393,55 @@ mod tests {
         assert_eq!(silent_at, Some(300));
         child.heard(start + Duration::from_secs(1));
         assert_eq!(drain(&mut child), [ChildOutput::Event(ChildEvent::Silent(false))]);
+    }
+
+    /// Runs the child for some milliseconds. Returns its pings, and when it found the parent silent.
+    fn run(
+        child: &mut Child,
+        (start, millis): (Instant, std::ops::Range<u64>),
+        is_answered: bool,
+    ) -> (usize, Option<u64>) {
+        let (mut pings, mut silent_at) = (0, None);
+        for ms in millis {
+            let now = start + Duration::from_millis(ms);
+            if now >= child.wake_at() {
+                child.tick(now, WallTime(0), Load::default());
+            }
+            for output in drain(child) {
+                if let ChildOutput::Send(Message::Ping { sent, load }) = output {
+                    pings += 1;
+                    if is_answered {
+                        let pong = Message::Pong { sent, received: sent, load };
+                        child.handle(pong, now, sent).unwrap();
+                    }
+                } else if output == ChildOutput::Event(ChildEvent::Silent(true)) {
+                    silent_at = Some(ms);
+                }
+            }
+        }
+        (pings, silent_at)
+    }
+
+    #[test]
+    fn a_hop_that_carries_nothing_is_pinged_once_a_second_and_still_watched() {
+        let start = Instant::now();
+        let mut child = child(start);
+        assert_eq!(run(&mut child, (start, 0..1_000), true), (10, None));
+        assert_eq!(run(&mut child, (start, 1_000..11_000), true), (10, None));
+        assert_eq!(run(&mut child, (start, 11_000..13_000), false).1, Some(12_000));
+    }
+
+    #[test]
+    fn a_subscription_on_a_quiet_hop_gives_the_parent_the_usual_time() {
+        for (is_answered, outcome) in [(true, (10, None)), (false, (10, Some(5_800)))] {
+            let start = Instant::now();
+            let mut child = child(start);
+            run(&mut child, (start, 0..5_500), true);
+            let terms = Terms { priority: 128, max_age: Duration::from_secs(2) };
+            let stream = StreamName::parse("a").unwrap();
+            child.subscribe(stream, None, (Epoch(0), StartAt::Newest), terms);
+            assert_eq!(run(&mut child, (start, 5_500..6_500), is_answered), outcome);
+        }
     }
 
     #[test]

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use headwater_media::WallTime;
 
-/// Number of recent samples from which the best is used: at ten pings per second, those of the last
-/// 1.6 s.
+/// Number of recent samples from which the best is used: on a hop in use, those of the last 1.6 s.
 const SAMPLES_MAX: usize = 16;
 
 /// Estimates the offset between two wall clocks from pings (the arithmetic of RFC 5905 §8). The

@@ -135,7 +135,7 @@ impl SharedAccess {
     }
 
     async fn follow(&self) {
-        let (mut views, mut config) = (self.cluster.view(), None);
+        let (mut views, mut config) = (self.cluster.changes(), None);
         loop {
             let view = views.borrow_and_update().clone();
             let version = Some(view.config().version);
@@ -216,7 +216,7 @@ impl SharedAccess {
     }
 
     async fn keep_stored(&self) {
-        let (mut own, mut views) = (self.to_share.subscribe(), self.cluster.view());
+        let (mut own, mut views) = (self.to_share.subscribe(), self.cluster.changes());
         loop {
             let settings = own.borrow_and_update().clone();
             let is_stored = match self.store(&settings).await {

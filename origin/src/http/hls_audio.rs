@@ -49,8 +49,8 @@ impl Demand for HlsAudio {
         let listens = || self.bridges.listen(&broadcast, target).is_some();
         (transcoded && listens())
             || self.bridges.is_source(&broadcast, target)
-            || self.bridges.is_transcoded_remotely(&broadcast)
             || listens()
+            || self.bridges.is_transcoded_remotely(&broadcast)
     }
 }
 

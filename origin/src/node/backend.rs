@@ -9,7 +9,7 @@ use headwater_access::{Access, Backend};
 use headwater_cluster::cluster::{CallHandler, Cluster};
 use headwater_cluster::command::{CROWDS_VERSION, NodeState, Role};
 use headwater_cluster::id::NodeId;
-use headwater_context::calls::Answerers;
+use headwater_context::calls::{Answerers, CallKind};
 use headwater_tls::{HttpsClient, Store};
 use http::Request;
 use http::header::CONTENT_TYPE;
@@ -120,6 +120,17 @@ pub(super) struct Calls {
     pub(super) access: Access,
 }
 
+fn count_call(call: &[u8], answer: &[u8]) {
+    let kind = match CallKind::split(call) {
+        None => "access",
+        Some((CallKind::Room, _)) => "room",
+        Some(_) => "other",
+    };
+    metrics::counter!("headwater_cluster_calls_total", "kind" => kind).increment(1);
+    let bytes = (call.len() + answer.len()) as u64;
+    metrics::counter!("headwater_cluster_call_bytes_total", "kind" => kind).increment(bytes);
+}
+
 impl CallHandler for Calls {
     fn answer(
         &self,
@@ -128,10 +139,12 @@ impl CallHandler for Calls {
     ) -> Pin<Box<dyn Future<Output = Vec<u8>> + Send>> {
         let Self { capabilities, access } = self.clone();
         Box::pin(async move {
-            match capabilities.answer(&payload).await {
+            let answer = match capabilities.answer(&payload).await {
                 Some(answer) => answer,
                 None => access.answer(from.0, &payload).await,
-            }
+            };
+            count_call(&payload, &answer);
+            answer
         })
     }
 }

@@ -147,7 +147,7 @@ async fn has_other_origin(cluster: &Cluster, within: Duration) -> bool {
             is_other && state.is_none_or(|state| node.state() == state)
         })
     };
-    let mut view = cluster.view();
+    let mut view = cluster.changes();
     let there = view.wait_for(|view| others(view, Some(NodeState::Up)) || !others(view, None));
     let there = tokio::time::timeout(within, there).await;
     there.is_ok_and(|view| view.is_ok_and(|view| others(&view, None)))

@@ -65,6 +65,20 @@ pub trait Source: Send + Sync + 'static {
         self.find(stream)
     }
 
+    /// Like [`Self::take`], for a child that names the transcoded audio it needs among the broadcast's
+    /// rendition requests.
+    ///
+    /// # Errors
+    /// As [`Self::find`].
+    fn take_as_requested(
+        &self,
+        stream: &StreamName,
+        from: (Epoch, &StartAt),
+        terms: Terms,
+    ) -> Result<Found, Refusal> {
+        self.take(stream, from, terms)
+    }
+
     /// The streams to announce to children that ask for announcements; none by default.
     fn announced(&self) -> Option<watch::Receiver<Arc<Vec<Announced>>>> {
         None

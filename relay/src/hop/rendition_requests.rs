@@ -11,6 +11,9 @@ use crate::wire::{WantedRendition, encode_rendition_request};
 /// How often requests are renewed at the parent.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(2);
 
+/// No subscription has this id. A request for it says that the child asks for transcoded audio too.
+pub(super) const ASKS_FOR_AUDIO: u64 = 0;
+
 /// The child's end: sends the requests for `broadcast`, which is subscription `id`, until the hop ends.
 pub(super) async fn forward(broadcast: Broadcast, id: u64, control: ControlWriter) {
     let mut requests = broadcast.watch_rendition_requests();

@@ -63,6 +63,7 @@ pub(super) async fn run(
         jobs: JoinSet::new(),
         all: CancellationToken::new(),
         announce: false,
+        asks_for_audio: false,
         context,
         control,
     };
@@ -82,6 +83,8 @@ struct Server {
     all: CancellationToken,
     /// The announced streams may have changed since they were last sent.
     announce: bool,
+    /// The child names the transcoded audio that it needs. Older releases expect all.
+    asks_for_audio: bool,
 }
 
 impl Server {
@@ -98,6 +101,9 @@ impl Server {
                     Received::Message(message, _) => {
                         let load = self.context.source.load();
                         self.core.handle(message, self.context.wall_now(), load)?;
+                    }
+                    Received::RenditionRequest(rendition_requests::ASKS_FOR_AUDIO, _) => {
+                        self.asks_for_audio = true;
                     }
                     Received::RenditionRequest(id, wanted) => {
                         if let Some(served) = self.served.get(&id) {
@@ -165,7 +171,12 @@ impl Server {
 
     fn start(&mut self, wanted: Subscription) {
         let from = (wanted.epoch, &wanted.start);
-        let found = match self.context.source.take(&wanted.stream, from, wanted.terms) {
+        let source = &self.context.source;
+        let taken = match self.asks_for_audio {
+            true => source.take_as_requested(&wanted.stream, from, wanted.terms),
+            false => source.take(&wanted.stream, from, wanted.terms),
+        };
+        let found = match taken {
             Ok(found) => found,
             Err(refusal) => return self.core.refuse(wanted.id, &refusal),
         };

@@ -11,6 +11,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::control::{ControlReader, ControlWriter};
 use super::read::{self, ActiveSubscription, FetchReply, ReadContext};
+use super::rendition_requests::ASKS_FOR_AUDIO;
 use super::{
     Context, FetchError, HopError, HopStatus, PendingUnsubscribes, PulledStream, now,
     rendition_requests,
@@ -19,6 +20,7 @@ use crate::child::{Child, ChildEvent, ChildOptions, ChildOutput};
 use crate::intake::SourceId;
 use crate::parent::{FETCHES_MAX, ProtocolError, Refusal};
 use crate::route::Route;
+use crate::wire::encode_rendition_request;
 use crate::wire::{Received, RefusalCode, TrackEntry, Trailer};
 
 /// Smaller changes of the parent's clock offset are ignored: it serves to report delays, in
@@ -127,6 +129,8 @@ impl Subscriber {
         let mut groups = JoinSet::new();
         // That of the message just handled, until its event is drained.
         let mut trailer = Trailer::default();
+        self.drain(&trailer)?;
+        self.control.send_encoded(encode_rendition_request(ASKS_FOR_AUDIO, &[]))?;
         self.command(first);
         loop {
             // Only after the commands that created these subscriptions.

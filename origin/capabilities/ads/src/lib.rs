@@ -175,7 +175,8 @@ impl AdService {
 
     /// Keeps the broadcasts' breaks current.
     async fn follow(&self) {
-        let (mut views, mut streams) = (self.context.cluster.view(), self.context.streams.watch());
+        let (mut views, mut streams) =
+            (self.context.cluster.changes(), self.context.streams.watch());
         loop {
             self.refresh();
             tokio::select! {

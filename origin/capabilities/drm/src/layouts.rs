@@ -54,7 +54,7 @@ fn changed(stored: Option<&Bytes>, start: i64, layout: Layout) -> Option<Bytes> 
 }
 
 pub(crate) async fn follow(context: &Context, mut releases: watch::Receiver<Releases>) {
-    let (cluster, mut views) = (&context.cluster, context.cluster.view());
+    let (cluster, mut views) = (&context.cluster, context.cluster.changes());
     loop {
         let wanted = match *releases.borrow_and_update() {
             Releases::Unknown => None,

@@ -48,6 +48,7 @@ pub struct Observer {
     telemetry: Arc<telemetry::Telemetry>,
     webhooks: Arc<Webhooks>,
     steering: steering::Steering,
+    history_sums: history::Sums,
 }
 
 impl Observer {
@@ -55,6 +56,7 @@ impl Observer {
         let webhooks = Webhooks::new(context);
         Arc::new(Self {
             context: Arc::clone(context),
+            history_sums: history::Sums::default(),
             monitor: Monitor::new(context, probes.clone(), Arc::clone(&webhooks)),
             telemetry: telemetry::Telemetry::new(Arc::clone(context), probes),
             webhooks,
@@ -120,6 +122,8 @@ impl Capability for Observer {
             CallKind::Trace,
             CallKind::StreamHistory,
             CallKind::HistoryStep,
+            CallKind::ClusterHistory,
+            CallKind::ClusterQuality,
             CallKind::PostWebhook,
         ]
     }
@@ -128,6 +132,8 @@ impl Capability for Observer {
         match kind {
             CallKind::PlaybackQuality => self.monitor.quality.answer(),
             CallKind::StreamHistory => history::answer(self, call),
+            CallKind::ClusterHistory => history::answer_relay(self, call).await,
+            CallKind::ClusterQuality => self.monitor.quality.answer_relay(call).await,
             CallKind::HistoryStep => history::copies::answer(&self.monitor, call),
             CallKind::PostWebhook => self.webhooks.answer_relay(call),
             _ => {

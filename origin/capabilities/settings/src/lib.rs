@@ -86,7 +86,7 @@ impl SettingsService {
 
     /// Ends with the cluster.
     async fn follow(&self) {
-        let (mut views, mut applied) = (self.context.cluster.view(), None);
+        let (mut views, mut applied) = (self.context.cluster.changes(), None);
         let this = self.context.cluster.node();
         let state_of = |view: &View| (view.config().version, view.node(this).is_some());
         loop {

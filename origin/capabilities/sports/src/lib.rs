@@ -130,7 +130,7 @@ impl Sports {
     /// Keeps the node's streams in step with the rules.
     async fn follow(&self) {
         let Context { cluster, streams, reloads, .. } = &*self.context;
-        let (mut views, mut changes) = (cluster.view(), streams.watch());
+        let (mut views, mut changes) = (cluster.changes(), streams.watch());
         let (mut reloads, mut demo) = (reloads.clone(), self.demo.subscribe());
         loop {
             let has_angles = self.apply_angles();

@@ -23,7 +23,7 @@ type States = HashMap<StreamName, Vec<Event>>;
 /// Ends with the cluster.
 pub(crate) async fn keep(context: &Context) {
     let (mut views, mut copies) =
-        (context.cluster.view(), HashMap::<(NodeId, Incarnation), States>::new());
+        (context.cluster.changes(), HashMap::<(NodeId, Incarnation), States>::new());
     loop {
         let view = views.borrow_and_update().clone();
         let has_older_node = {

@@ -33,6 +33,8 @@ call_kinds! {
     StreamEvents = b'E',
     /// Has a stream's owner end its fallback. The stream's name follows.
     EndFallback = b'F',
+    /// A relay asks its origin for a stream's history in the whole cluster. The name follows.
+    ClusterHistory = b'G',
     /// Asks for a node's history of a stream, whose name follows.
     StreamHistory = b'H',
     /// Asks for a content key, or for the end of a clear broadcast. JSON follows.
@@ -53,6 +55,8 @@ call_kinds! {
     SourceViewers = b'S',
     /// Has the parent add its hop to a trace. JSON follows.
     Trace = b'T',
+    /// A relay asks its origin for all other nodes' figures of playback quality. JSON follows.
+    ClusterQuality = b'U',
     /// Asks an origin for the command version of each node that it has heard from.
     NodeVersions = b'V',
     /// A WebRTC request for a session or a stream on another node. JSON follows.

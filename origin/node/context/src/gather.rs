@@ -7,7 +7,7 @@ use flate2::Compression;
 use flate2::read::{DeflateDecoder, DeflateEncoder};
 use futures_util::{StreamExt as _, stream};
 use headwater_cluster::cluster::Cluster;
-use headwater_cluster::command::NodeInfo;
+use headwater_cluster::command::{CROWDS_VERSION, NodeInfo, Role};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -51,8 +51,24 @@ pub async fn gather<T: DeserializeOwned>(
     gathered
 }
 
+/// Whether this node is a relay whose origin asks the nodes for it. Older origins do not.
+pub fn is_left_to_origin(cluster: &Cluster) -> bool {
+    cluster.role() == Role::Relay
+        && cluster.origin_version().is_none_or(|version| version >= CROWDS_VERSION)
+}
+
+/// Sends `call` to a relay's origin, which answers by [`encode`].
+pub async fn ask_origin<T: DeserializeOwned>(cluster: &Cluster, call: Vec<u8>) -> Option<T> {
+    let json = unpack(cluster.call_origin(call).await);
+    let answer = json.and_then(|json| Ok(serde_json::from_slice(&json)?));
+    answer.inspect_err(|error| tracing::debug!(%error, "the origin has not answered")).ok()
+}
+
 async fn ask(cluster: &Cluster, node: &NodeInfo, call: &[u8]) -> anyhow::Result<Vec<u8>> {
-    let answer = tokio::time::timeout(TIMEOUT, cluster.call_node(node.id, call.to_vec())).await?;
+    unpack(tokio::time::timeout(TIMEOUT, cluster.call_node(node.id, call.to_vec())).await?)
+}
+
+fn unpack(answer: Result<Vec<u8>, String>) -> anyhow::Result<Vec<u8>> {
     let (packed, mut json) = (answer.map_err(anyhow::Error::msg)?, Vec::new());
     DeflateDecoder::new(&packed[..]).take(ANSWER_BYTES_MAX).read_to_end(&mut json)?;
     Ok(json)

@@ -305,7 +305,7 @@ impl StreamRules {
 
     /// Keeps an origin's rules stored. Ends with the cluster.
     pub async fn run(self) {
-        let (mut own, mut views) = (self.reloads.clone(), self.cluster.view());
+        let (mut own, mut views) = (self.reloads.clone(), self.cluster.changes());
         while self.cluster.role() == Role::Origin {
             let config = Arc::clone(&own.borrow_and_update());
             let json = self.json(&config);

@@ -78,7 +78,7 @@ impl NodeVersions {
 
     /// Ends with the cluster.
     async fn follow(&self) {
-        let mut views = self.cluster.view();
+        let mut views = self.cluster.changes();
         let mut known = HashMap::<(NodeId, Incarnation), u16>::new();
         let key = |node: &NodeInfo| (node.id, node.incarnation);
         loop {

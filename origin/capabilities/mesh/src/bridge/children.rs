@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::future::OptionFuture;
 use headwater_live::streams::Streams;
@@ -13,7 +13,7 @@ use headwater_relay::parent::{Refusal, Terms};
 use headwater_relay::pulls::{Pull, Pulls, UNWATCHED, WATCHED};
 use headwater_relay::route::{Route, StreamPath};
 use headwater_relay::wire::{Announced, Load, RefusalCode, StartAt};
-use headwater_transcode::audio::{AudioBridges, AudioTarget};
+use headwater_transcode::audio::{AudioBridges, AudioTarget, Listening};
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
@@ -48,6 +48,14 @@ impl Drop for Subscription {
     }
 }
 
+/// The transcoded audio that a child gets.
+#[derive(Clone, Copy, PartialEq)]
+enum Audio {
+    Requested,
+    /// It runs an older release, which requests none.
+    All,
+}
+
 /// Keeps a stream available for a child across changes of owner.
 struct SubscriptionTask {
     streams: Streams,
@@ -57,24 +65,20 @@ struct SubscriptionTask {
     path: watch::Sender<StreamPath>,
     pull: Option<Pull>,
     priority: watch::Receiver<u8>,
+    audio: Audio,
 }
 
 impl SubscriptionTask {
-    /// While this node owns the stream, keeps its audio transcoded to every codec that viewers may
-    /// need: only the owner transcodes, so that all nodes serve the same bytes. Otherwise pulls the
-    /// stream.
+    /// While this node owns the stream, keeps its audio transcoded to the codecs that viewers need: only
+    /// the owner transcodes, so that all nodes serve the same bytes. Otherwise pulls the stream.
     async fn run(mut self) {
+        let mut requests = self.broadcast.watch_rendition_requests();
         loop {
             let mut changes = None;
-            let mut transcodes = Vec::new();
-            if let Some(epoch) = self.owned() {
+            let owned = self.owned();
+            let transcodes = self.transcodes(owned.is_some());
+            if let Some(epoch) = owned {
                 self.pull = None;
-                // Not for a child that only prefetches the stream.
-                if *self.priority.borrow() >= WATCHED {
-                    let started =
-                        AudioTarget::ALL.map(|to| self.audio_bridges.listen(&self.broadcast, to));
-                    transcodes.extend(started.into_iter().flatten());
-                }
                 self.announce(StreamPath { epoch, route: Route::owner() });
             } else if let Some(pull) = self.pull() {
                 let mut path = pull.path();
@@ -87,9 +91,22 @@ impl SubscriptionTask {
                 () = tokio::time::sleep(REFRESH_INTERVAL) => {}
                 Some(Ok(())) = moved => {}
                 Ok(()) = self.priority.changed() => {}
+                _ = requests.changed(), if owned.is_some() => {}
             }
             drop(transcodes);
         }
+    }
+
+    /// Elsewhere than at the owner, requests travel on by themselves.
+    #[allow(clippy::disallowed_methods, reason = "driver: requests expire")]
+    fn transcodes(&self, is_owned: bool) -> Vec<Listening> {
+        // Not for a child that only prefetches the stream.
+        let needs_all = self.audio == Audio::All && *self.priority.borrow() >= WATCHED;
+        let requests = self.broadcast.rendition_requests(Instant::now());
+        let is_requested = |to: AudioTarget| requests.iter().any(|it| it.name == to.track_name());
+        let needed =
+            AudioTarget::ALL.into_iter().filter(|to| needs_all || is_owned && is_requested(*to));
+        needed.filter_map(|to| self.audio_bridges.listen(&self.broadcast, to)).collect()
     }
 
     fn owned(&self) -> Option<Epoch> {
@@ -123,7 +140,7 @@ impl Bridge {
         broadcast: Broadcast,
         path: StreamPath,
         pull: Option<Pull>,
-        priority: u8,
+        (priority, audio): (u8, Audio),
     ) -> Found {
         let (sender, path) = watch::channel(path);
         let (priority, wanted) = watch::channel(priority);
@@ -135,10 +152,69 @@ impl Bridge {
             path: sender,
             pull,
             priority: wanted,
+            audio,
         };
         let task = tokio::spawn(task.run());
         let subscription = Subscription { task: task.abort_handle(), priority };
         Found { broadcast, standing: path, hold: Some(Arc::new(subscription)) }
+    }
+
+    fn subscribe(
+        &self,
+        stream: &StreamName,
+        from: (Epoch, &StartAt),
+        (terms, audio): (Terms, Audio),
+    ) -> Result<Found, Refusal> {
+        if self.leaving.load(Ordering::Relaxed) {
+            return Err(Refusal::new(RefusalCode::GoingAway));
+        }
+        self.subscribed.lock().insert(stream.clone(), self.clock.now());
+        let priority = child_priority(terms);
+        let owned = || {
+            let (broadcast, epoch) = self.streams.owned(stream)?;
+            Some(self.hold(
+                broadcast,
+                StreamPath { epoch, route: Route::owner() },
+                None,
+                (priority, audio),
+            ))
+        };
+        if let Some(found) = owned() {
+            return Ok(found);
+        }
+        let owner = self.owner(stream);
+        let known = self
+            .pulls
+            .get(stream)
+            .filter(|(broadcast, _)| broadcast.state() != BroadcastState::Ended || owner.is_some());
+        let epoch = match (owner, known) {
+            (Some((_, epoch)), _) | (None, Some((_, epoch))) => epoch,
+            (None, None) => {
+                // The child may learn of a new owner before this node does, or learn that this node
+                // is the owner before the publisher has started here.
+                let view = self.cluster.view().borrow().clone();
+                let known = view.epoch_of(stream);
+                let owner = view.stream(stream).and_then(|record| record.owner());
+                let lags =
+                    from.0 > known || owner.is_some_and(|owner| owner.node == self.cluster.node());
+                let code = if lags { RefusalCode::EpochTooOld } else { RefusalCode::NotFound };
+                return Err(Refusal { epoch: known, ..Refusal::new(code) });
+            }
+        };
+        let pull = self.pulls.pull_from(stream, (epoch, from.1), priority).map_err(|error| {
+            tracing::warn!(%stream, %error, "cannot pull the stream for a child");
+            Refusal { epoch, ..Refusal::new(RefusalCode::Limit) }
+        })?;
+        if let Some(found) = owned() {
+            // A publisher has started here meanwhile, so the pull is not needed.
+            return Ok(found);
+        }
+        let (broadcast, path) = (pull.broadcast(), pull.path().borrow().clone());
+        if broadcast.state() == BroadcastState::Ended {
+            // The owner's current broadcast has not arrived yet.
+            return Err(Refusal { epoch, ..Refusal::new(RefusalCode::EpochTooOld) });
+        }
+        Ok(self.hold(broadcast, path, Some(pull), (priority, audio)))
     }
 
     /// Updates the load and the stream list that children see.
@@ -179,51 +255,16 @@ impl Source for Bridge {
         from: (Epoch, &StartAt),
         terms: Terms,
     ) -> Result<Found, Refusal> {
-        if self.leaving.load(Ordering::Relaxed) {
-            return Err(Refusal::new(RefusalCode::GoingAway));
-        }
-        self.subscribed.lock().insert(stream.clone(), self.clock.now());
-        let priority = child_priority(terms);
-        let owned = || {
-            let (broadcast, epoch) = self.streams.owned(stream)?;
-            Some(self.hold(broadcast, StreamPath { epoch, route: Route::owner() }, None, priority))
-        };
-        if let Some(found) = owned() {
-            return Ok(found);
-        }
-        let owner = self.owner(stream);
-        let known = self
-            .pulls
-            .get(stream)
-            .filter(|(broadcast, _)| broadcast.state() != BroadcastState::Ended || owner.is_some());
-        let epoch = match (owner, known) {
-            (Some((_, epoch)), _) | (None, Some((_, epoch))) => epoch,
-            (None, None) => {
-                // The child may learn of a new owner before this node does, or learn that this node
-                // is the owner before the publisher has started here.
-                let view = self.cluster.view().borrow().clone();
-                let known = view.epoch_of(stream);
-                let owner = view.stream(stream).and_then(|record| record.owner());
-                let lags =
-                    from.0 > known || owner.is_some_and(|owner| owner.node == self.cluster.node());
-                let code = if lags { RefusalCode::EpochTooOld } else { RefusalCode::NotFound };
-                return Err(Refusal { epoch: known, ..Refusal::new(code) });
-            }
-        };
-        let pull = self.pulls.pull_from(stream, (epoch, from.1), priority).map_err(|error| {
-            tracing::warn!(%stream, %error, "cannot pull the stream for a child");
-            Refusal { epoch, ..Refusal::new(RefusalCode::Limit) }
-        })?;
-        if let Some(found) = owned() {
-            // A publisher has started here meanwhile, so the pull is not needed.
-            return Ok(found);
-        }
-        let (broadcast, path) = (pull.broadcast(), pull.path().borrow().clone());
-        if broadcast.state() == BroadcastState::Ended {
-            // The owner's current broadcast has not arrived yet.
-            return Err(Refusal { epoch, ..Refusal::new(RefusalCode::EpochTooOld) });
-        }
-        Ok(self.hold(broadcast, path, Some(pull), priority))
+        self.subscribe(stream, from, (terms, Audio::All))
+    }
+
+    fn take_as_requested(
+        &self,
+        stream: &StreamName,
+        from: (Epoch, &StartAt),
+        terms: Terms,
+    ) -> Result<Found, Refusal> {
+        self.subscribe(stream, from, (terms, Audio::Requested))
     }
 
     fn announced(&self) -> Option<watch::Receiver<Arc<Vec<Announced>>>> {

@@ -64,7 +64,7 @@ impl Bridge {
     pub(super) async fn heartbeat(self: Arc<Self>) {
         let mut ticks = tokio::time::interval(self.streams.pause_detector().interval());
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let mut views = self.cluster.view();
+        let mut views = self.cluster.changes();
         loop {
             ticks.tick().await;
             let pulse = self.streams.pause_detector();
@@ -96,7 +96,7 @@ impl Bridge {
 
     /// Applies each new view until the cluster shuts down.
     pub(super) async fn watch_views(self: Arc<Self>) {
-        let (mut views, mut faults) = (self.cluster.view(), self.cluster.fault());
+        let (mut views, mut faults) = (self.cluster.changes(), self.cluster.fault());
         loop {
             let view = views.borrow_and_update().clone();
             // A removed node may never receive the log entry that removed it.
@@ -201,7 +201,7 @@ impl Bridge {
         let has_media = |track: &Track| track.newest().is_some();
         let pulled = self.pulls.get(name);
         let was_pulled = pulled.is_some_and(|(pulled, _)| pulled.tracks().iter().any(has_media));
-        let mut views = self.cluster.view();
+        let mut views = self.cluster.changes();
         let known = views.wait_for(|view| view.epoch_of(name) >= epoch);
         let view = match tokio::time::timeout(FILL_TIMEOUT, known).await {
             Ok(Ok(view)) => View::clone(&view),

@@ -83,7 +83,7 @@ impl Clustered {
     /// Waits until the cluster has recorded that the publisher of epoch `left` has left: a claim
     /// that overtakes this update would find the stream busy.
     async fn wait_for_leave(&self, stream: &StreamName, left: Epoch) {
-        let mut views = self.cluster.view();
+        let mut views = self.cluster.changes();
         let known = views.wait_for(|view| {
             let record = view.stream(stream);
             let gone = |publisher| publisher != Publisher::Live;
@@ -110,7 +110,7 @@ impl Clustered {
     /// soon as that happens, so that the publisher's retry does not find it busy.
     fn undo_late_grant(&self, ask: &PublishRequest) {
         let (mut views, news, pending) =
-            (self.cluster.view(), self.news.clone(), self.pending.clone());
+            (self.cluster.changes(), self.news.clone(), self.pending.clone());
         let (stream, session) = (ask.stream.clone(), ask.session);
         tokio::spawn(async move {
             let is_granted = |record: &StreamRecord| {

@@ -1,20 +1,17 @@
-//! `GET /api/v1/streams/{stream}/-/history`: adds up the timelines of all nodes.
+//! `GET /api/v1/streams/{stream}/-/history`.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use headwater_context::calls::CallKind;
-use headwater_context::gather::{self, Gathered, gather};
-use headwater_context::versions::others;
 use headwater_http::Problem;
 use headwater_http::api::{Call, Json, Scope};
-use headwater_media::StreamName;
 use http::Method;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::{AudienceStep, Countries, History, PublisherStep, STEP_MS, Share, Timeline};
+use super::cluster::{Sum, sum_of};
+use super::{AudienceStep, Countries, PublisherStep, STEP_MS, Timeline};
 use crate::Observer;
 use crate::monitor::problem_kinds;
 use crate::quality::FiguresView;
@@ -67,33 +64,14 @@ pub(crate) fn add(api: &mut Scope<'_, Observer>) {
     api.add((Method::GET, "/api/v1/streams/{stream}/-/history"), "getStreamHistory", summary, get);
 }
 
-pub(super) fn share(own: &History, copied: &History, stream: &StreamName) -> Share {
-    let [own, copied] =
-        [own, copied].map(|history| history.streams.get(stream).cloned().unwrap_or_default());
-    Share { own, copied }
-}
-
-fn own(observer: &Observer, stream: &StreamName) -> Share {
-    share(&observer.monitor.history.lock(), &observer.monitor.copied_history.lock(), stream)
-}
-
-pub(crate) fn answer(observer: &Observer, stream: &[u8]) -> Vec<u8> {
-    let stream = str::from_utf8(stream).ok().and_then(|name| StreamName::parse(name).ok());
-    gather::encode(&stream.map(|stream| own(observer, &stream)))
-}
-
 async fn get(observer: Arc<Observer>, call: Call) -> Result<Json<StreamHistory>, Problem> {
-    let (cluster, stream) = (&observer.context.cluster, call.stream()?);
-    let question = CallKind::StreamHistory.with_body(stream.as_str().as_bytes());
-    let Gathered { answers, unreachable } = gather(cluster, others(cluster), &question).await;
-    let shares = answers.into_iter().map(|(_, share)| share);
-    let mut history = StreamHistory { unreachable, ..sum(shares.chain([own(&observer, &stream)])) };
+    let Sum { timeline, unreachable } = sum_of(&observer, &call.stream()?).await;
+    let mut history = StreamHistory { unreachable, ..describe(timeline) };
     history.knows_countries |= observer.context.access.geo().is_some();
     Ok(Json(history))
 }
 
-pub(super) fn sum(shares: impl Iterator<Item = Share>) -> StreamHistory {
-    let timeline = Timeline::of_cluster(shares.collect());
+pub(super) fn describe(timeline: Timeline) -> StreamHistory {
     let mut steps = BTreeMap::<u32, (AudienceStep, Option<PublisherStep>)>::new();
     let (mut countries, mut watched) = (Countries::default(), 0.0);
     for (step, publisher) in timeline.publisher {

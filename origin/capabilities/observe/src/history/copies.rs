@@ -1,4 +1,5 @@
 //! Origins copy each finished step of the whole cluster, so that a node takes no history with it.
+//! Only the leader asks the relays.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -94,6 +95,13 @@ pub(crate) async fn run(monitor: Arc<Monitor>) {
         monitor.copied_history.lock().forget_old(step_at(now_ms), |_| false);
         let (finished, nodes) = (step_at(now_ms - FINISH_MS) - 1, others(cluster));
         if !nodes.is_empty() && newest != Some(finished) {
+            let leaves_relays =
+                !cluster.is_leader() && nodes.iter().any(|it| it.role == Role::Relay);
+            let nodes = if leaves_relays { other_origins(cluster) } else { nodes };
+            if leaves_relays {
+                // By now the leader has their part of the step before.
+                copy(&monitor, nodes.clone(), finished - 1).await;
+            }
             let Copied { oldest, has_all_answers } = copy(&monitor, nodes, finished).await;
             newest = has_all_answers.then_some(finished);
             backlog.start = oldest.unwrap_or(finished);

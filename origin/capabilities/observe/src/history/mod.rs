@@ -1,6 +1,7 @@
 //! Each stream's last hour on this node, in steps that are the same on all nodes, so that they add up.
 
 mod api;
+mod cluster;
 pub(crate) mod copies;
 mod countries;
 #[cfg(test)]
@@ -11,7 +12,8 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use headwater_media::StreamName;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::api::{add, answer};
+pub(crate) use self::api::add;
+pub(crate) use self::cluster::{Sums, answer, answer_relay};
 pub(crate) use self::countries::{Countries, RecentClients};
 use crate::quality::{Figures, Totals};
 

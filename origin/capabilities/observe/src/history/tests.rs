@@ -21,15 +21,19 @@ fn watched(viewers: u64, seconds: u64) -> History {
     history
 }
 
+fn describe(shares: impl Iterator<Item = Share>) -> Value {
+    json!(api::describe(Timeline::of_cluster(shares.collect())))
+}
+
 fn sum(nodes: &[&History]) -> Value {
-    json!(api::sum(nodes.iter().map(|node| api::share(node, &History::default(), &cam()))))
+    describe(nodes.iter().map(|node| cluster::share(node, &History::default(), &cam())))
 }
 
 /// A node's own history, and its copies.
 type Node = (History, History);
 
 fn sum_with_copies(nodes: &[&Node]) -> Value {
-    json!(api::sum(nodes.iter().map(|(own, copied)| api::share(own, copied, &cam()))))
+    describe(nodes.iter().map(|(own, copied)| cluster::share(own, copied, &cam())))
 }
 
 /// Has `origin` copy the step with this number, counted from the start.

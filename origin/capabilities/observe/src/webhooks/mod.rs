@@ -97,7 +97,7 @@ impl Webhooks {
 
     /// Reports streams as the cluster records them, so a failover is neither an end nor a start.
     pub(crate) async fn report_streams(self: Arc<Self>, cluster: Cluster) {
-        let mut views = cluster.view();
+        let mut views = cluster.changes();
         let mut before = (views.borrow_and_update().clone(), self.clock.now());
         loop {
             let (view, at) = &before;

@@ -171,7 +171,7 @@ impl Announcer {
 
     /// Ends with the cluster.
     pub(super) async fn run(self: &Arc<Self>, uploads: impl Fn() -> Uploads) {
-        let (mut views, mut absences) = (self.cluster.view(), Absences::default());
+        let (mut views, mut absences) = (self.cluster.changes(), Absences::default());
         let mut senders = HashMap::<ReceiverId, AbortOnDropHandle<()>>::new();
         while self.cluster.role() == Role::Origin {
             let (view, uploads) = (views.borrow_and_update().clone(), uploads());

@@ -61,7 +61,7 @@ fn owner(view: &View, stream: &StreamName) -> Option<NodeId> {
 /// Ends when the node stops.
 pub(super) async fn run(recordings: &Recordings) {
     let (context, mut recorders) = (&recordings.context, Recorders::new());
-    let (mut views, mut config) = (context.cluster.view(), recordings.archives.config.clone());
+    let (mut views, mut config) = (context.cluster.changes(), recordings.archives.config.clone());
     // Streams whose last seconds were not to be recorded, or are in an earlier recording.
     let mut interrupted = BTreeSet::new();
     let mut gates = Gates::default();

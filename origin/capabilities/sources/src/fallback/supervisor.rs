@@ -102,7 +102,7 @@ impl Supervisor {
     pub(super) async fn run(mut self) {
         let (context, library) =
             (Arc::clone(&self.fallbacks.context), self.fallbacks.library.clone());
-        let (mut views, mut reloads) = (context.cluster.view(), context.reloads.clone());
+        let (mut views, mut reloads) = (context.cluster.changes(), context.reloads.clone());
         let mut tidied = Instant::now();
         loop {
             let view = Arc::clone(&views.borrow_and_update());

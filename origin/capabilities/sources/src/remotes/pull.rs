@@ -44,7 +44,7 @@ impl Sources {
             when == When::Always
                 || self.watched.lock().get(stream).is_some_and(|at| at.elapsed() < LINGER)
         };
-        let (mut since, mut views) = (Instant::now(), self.context.cluster.view());
+        let (mut since, mut views) = (Instant::now(), self.context.cluster.changes());
         loop {
             let is_on_air = on_air(&views.borrow_and_update(), stream).is_some();
             if !is_wanted() || self.context.streams.is_draining() || is_on_air {
@@ -97,7 +97,7 @@ impl Sources {
 
     /// Waits until this node drains, and another origin can take the source over.
     async fn drained(&self, stream: &StreamName) {
-        let (node, mut views) = (self.context.cluster.node(), self.context.cluster.view());
+        let (node, mut views) = (self.context.cluster.node(), self.context.cluster.changes());
         loop {
             let state = views.borrow_and_update().node(node).map(|record| record.state());
             if state == Some(NodeState::Draining) && !self.pullers(stream).is_empty() {

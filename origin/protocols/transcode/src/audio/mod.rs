@@ -13,13 +13,14 @@ pub(crate) mod soundtrack;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use headwater_live::clock::Clock;
 use headwater_live::ownership::PauseDetector;
 use headwater_live::streams::{Streams, TranscodedTracks, TranscodedWriter};
 use headwater_media::{
-    Broadcast, BroadcastState, Epoch, Item, Labels, Start, StreamName, Track, TrackName,
+    Broadcast, BroadcastState, Epoch, Item, Labels, RenditionRequest, Start, StreamName, Track,
+    TrackName,
 };
 use parking_lot::Mutex;
 
@@ -118,6 +119,12 @@ fn has_codec(track: &Track, target: AudioTarget) -> bool {
     track.config().is_some_and(|config| target.is(&config.codec))
 }
 
+#[allow(clippy::disallowed_methods, reason = "driver: dates the request")]
+fn request_from_owner(broadcast: &Broadcast, target: AudioTarget) {
+    let (name, at, backlog) = (target.track_name(), Instant::now(), Duration::ZERO);
+    broadcast.request_rendition(RenditionRequest { name, at, backlog });
+}
+
 /// The bridges that take CPU. The others copy.
 fn converting(running: &Running) -> usize {
     running.iter().filter(|((_, target, _), lease)| !has_codec(&lease.source, *target)).count()
@@ -134,8 +141,8 @@ impl AudioBridges {
         }
     }
 
-    /// Whether another node owns the stream and can supply transcoded audio, which owners do for
-    /// the nodes that pull from them.
+    /// Whether another node owns the stream and can supply transcoded audio, which owners do at
+    /// the request of the nodes that pull from them.
     #[must_use]
     pub fn is_transcoded_remotely(&self, broadcast: &Broadcast) -> bool {
         let config = source(broadcast).and_then(|track| track.config());
@@ -155,6 +162,10 @@ impl AudioBridges {
         if self.is_source(broadcast, target) {
             return;
         }
+        if broadcast.track(&target.track_name()).is_some() && self.is_transcoded_remotely(broadcast)
+        {
+            return request_from_owner(broadcast, target);
+        }
         let key = (broadcast.name().clone(), target, TrackName::audio());
         let running = self.shared.running.lock();
         let others_wait = self.shared.full.load(Ordering::Relaxed)
@@ -165,10 +176,14 @@ impl AudioBridges {
     }
 
     /// Registers a listener for `broadcast`'s audio in `target`, starting a bridge if needed.
-    /// `None` if no bridge is needed or none can be started.
+    /// `None` if no bridge is needed or none can be started. If another node owns the stream, this
+    /// requests it there, and must be repeated every few seconds.
     #[must_use]
     pub fn listen(&self, broadcast: &Broadcast, target: AudioTarget) -> Option<Listening> {
-        let tracks = (self.shared.owned_tracks)(broadcast)?;
+        let Some(tracks) = (self.shared.owned_tracks)(broadcast) else {
+            request_from_owner(broadcast, target);
+            return None;
+        };
         let key = (broadcast.name().clone(), target, TrackName::audio());
         let mut running = self.shared.running.lock();
         // A bridge from an earlier ownership of the stream is about to end, so ignore it. A current
