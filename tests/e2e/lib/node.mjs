@@ -61,6 +61,7 @@ export async function startNode(
     everywhere = [],
     favoured = false,
     binary = BINARY,
+    readyWithinMs,
   } = {},
 ) {
   const at = {
@@ -120,7 +121,7 @@ export async function startNode(
     },
   };
   try {
-    await until(`${name} is ready`, async () => !program.alive || (await fetch(`${url}/readyz`)).ok);
+    await until(`${name} is ready`, async () => !program.alive || (await fetch(`${url}/readyz`)).ok, readyWithinMs);
     if (!program.alive) throw new Error(`the node exited at startup: ${program.ended}`);
   } catch (error) {
     await node.stop();

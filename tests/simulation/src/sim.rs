@@ -7,7 +7,7 @@
 //! replicas equal at the same index. In phase two the faults stop; the cluster must converge, and
 //! every stream must be claimable. Finally the history of claims must be linearizable (`linear`),
 //! and the log of an auction must agree with its receipts (`bidders`). `sale` has days of its own, with
-//! the rooms' files and an operator.
+//! the rooms' files and an operator. `crowd` has large clusters.
 //!
 //! `tests/run long simulation day` runs many seeds, and lists all that fail. `tests/run long replay
 //! day --seed=N` repeats one: a seed fixes faults, network, disks, workload and election timeouts,
@@ -16,6 +16,7 @@
 mod bidders;
 mod chaos;
 mod check;
+mod crowd;
 mod disk;
 mod linear;
 mod net;

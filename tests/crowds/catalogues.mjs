@@ -1,0 +1,66 @@
+// 8,000 sales of 200 lots come to an origin while bids go on. Then a second origin joins.
+import assert from 'node:assert/strict';
+import fs from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { startNode } from '../e2e/lib/node.mjs';
+import { countOr } from '../e2e/lib/options.mjs';
+import { percentile, until } from '../e2e/lib/wait.mjs';
+import { GUESTS, PATIENT, bid, change, end, goal } from './tools.mjs';
+
+const SALES = countOr(8_000);
+const DESCRIPTION = 'A plain oak chair with a woven seat. '.repeat(7).trim();
+const rows = Array.from({ length: 200 }, (_, lot) => `${lot + 1},Chair ${lot + 1},${DESCRIPTION},10\n`);
+const catalogue = `lot,title,description,start\n${rows.join('')}`;
+
+const env = { ...PATIENT, ...GUESTS };
+const origin = await startNode('crowd-origin', { env });
+await change(origin, 'PUT', 'auction/-/lots/1', {});
+let amount = 0;
+
+/** Bids until `work` is done. */
+async function bidDuring(what, work, pauseMs = 10) {
+  const times = [];
+  const start = performance.now();
+  let isDone = false;
+  const bidding = (async () => {
+    while (!isDone) {
+      times.push(await bid(origin, 'auction', (amount += 1)));
+      if (pauseMs) await sleep(pauseMs);
+    }
+  })();
+  const result = await work().finally(() => (isDone = true));
+  await bidding;
+  const seconds = Math.round((performance.now() - start) / 1000);
+  const [p99, most] = [0.99, 1].map((share) => Math.round(percentile(times, share)));
+  goal(`${what} in ${seconds} s; ${times.length} bids meanwhile: p99 ${p99} ms, at most ${most} ms`, most <= 100);
+  return result;
+}
+
+async function snapshotBytes() {
+  const metrics = await (await fetch(`${origin.url}/metrics`)).text();
+  return Number(metrics.match(/^headwater_cluster_snapshot_bytes (.*)/m)?.[1]);
+}
+
+await bidDuring(`${SALES} catalogues`, async () => {
+  for (let number = 0; number < SALES; number += 1) {
+    await change(origin, 'PUT', `house-${number}/-/sale`, { currency: 'EUR' });
+    const upload = { method: 'POST', headers: { 'content-type': 'text/csv' }, body: catalogue };
+    const response = await fetch(`${origin.url}/api/v1/rooms/house-${number}/-/lots`, upload);
+    assert.equal(response.status, 200, await response.text());
+    if (number % 1000 === 999) console.log(`${number + 1} sales`);
+  }
+});
+
+const earlier = await snapshotBytes();
+await bidDuring(
+  'a snapshot of all',
+  () => until('it is made', async () => (await snapshotBytes()) > earlier, 900_000),
+  0,
+);
+const memory = fs.readFileSync(`/proc/${origin.program.child.pid}/status`, 'utf8').match(/VmHWM:\s*(\d+)/)[1];
+console.log(`it has ${Math.round((await snapshotBytes()) / 2 ** 20)} MiB; memory peaked at ${memory >> 10} MiB`);
+
+const join = () => startNode('crowd-second', { env, join: origin, readyWithinMs: 600_000 });
+const second = await bidDuring('a second origin is ready', join);
+assert.equal((await second.api(`/api/v1/rooms/house-${SALES - 1}`)).lots.length, 200);
+await end(second, origin);
