@@ -33,7 +33,7 @@ const relayOf = (viewer) => relays[(Math.imul(viewer, 0x9e37_79b1) >>> 8) % rela
 const listeners = relays.map(({ url }) => new WebSocket(`${url.replace('http', 'ws')}/rooms/${ROOM}?name=listener`));
 
 async function arrive(viewer, relay = relayOf(viewer)) {
-  const token = sign({ play: ROOM, sub: `fan-${viewer}`, max_sessions: 1 });
+  const token = sign({ play: ROOM, room: ['chat'], sub: `fan-${viewer}`, max_sessions: 1 });
   const answers = await Promise.all([
     request(relay, `/hls/${ROOM}/index.m3u8?token=${token}`, { viewer }),
     request(relay, `/rooms/${ROOM}?token=${token}`, { viewer, body: { kind: 'ping' } }),

@@ -4,7 +4,7 @@
 # simulate_crowd NAME TEST VARIABLE=VALUE…: writes its figures to crowd-NAME.json.
 simulate_crowd() {
   step "crowd $1" env CROWD_FIGURES="$OUT/crowd-$1.json" "${@:3}" \
-    cargo test --locked --release --package headwater-simulation --lib "sim::crowd::$2" -- --nocapture
+    cargo test --locked --package headwater-features --package headwater-simulation --tests "sim::crowd::$2" -- --nocapture
 }
 
 simulate_final() {
@@ -18,7 +18,7 @@ calibrate_crowd() {
     CROWD_DEATHS=0 && measure calibration tests/crowds/calibration.mjs ffmpeg=ffmpeg
 }
 
-describe 'long crowd' '[NAME…] --count=8000' '25 min' \
+describe 'long crowd' '[NAME…] --count=8000' '40 min' \
   'Simulates a final with a million viewers, and a platform with 10,000 streams. With real nodes: calibration, admission, streams, links, and that many catalogues, which needs 12 GB of memory.'
 run_long_crowd() {
   local all=(final platform calibration admission streams links catalogues) name

@@ -56,7 +56,7 @@ pub(super) async fn run(cluster: Arc<Inner>, info: NodeInfo) {
         tokio::time::sleep(POLL_INTERVAL_MIN).await;
         let seen = view.borrow_and_update().clone();
         update_links(&cluster, &seen);
-        cluster.links.close_idle();
+        cluster.links.close_idle(tokio::time::Instant::now());
         let registered = seen.node(info.id).is_some_and(|node| node.info == info);
         if registered {
             until_not_alone(&cluster).await;

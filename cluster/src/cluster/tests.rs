@@ -1,5 +1,6 @@
 //! Tests of whole clusters in one process, on loopback. Partitions and crashes are in `sim`.
 
+mod growth;
 mod hostile;
 mod keeping;
 mod life;

@@ -344,9 +344,8 @@ impl Links {
     }
 
     /// Closes the links on demand that are no longer used.
-    pub(crate) fn close_idle(&self) {
-        let is_idle =
-            |task: &LinkTask| !task.link.is_permanent && task.used_at.elapsed() > IDLE_AFTER;
+    pub(crate) fn close_idle(&self, now: tokio::time::Instant) {
+        let is_idle = |task: &LinkTask| !task.link.is_permanent && now > task.used_at + IDLE_AFTER;
         for (_, task) in self.links.lock().extract_if(|_, task| is_idle(task)) {
             if let Some(live) = task.link.live() {
                 live.connection.close(0_u32.into(), b"idle");

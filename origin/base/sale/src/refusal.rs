@@ -29,7 +29,7 @@ pub enum Refusal {
     InThePast,
     #[error("the poll already has votes: give the new one another name")]
     Begun,
-    #[error("the limit of rooms, unclosed lots, voters or bans is reached")]
+    #[error("the limit of rooms, unclosed lots, bidders, voters or bans is reached")]
     Full,
     #[error("this id was used for another message: give each a new one")]
     IdReused,

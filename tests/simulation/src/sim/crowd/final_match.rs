@@ -53,7 +53,7 @@ async fn for_each_viewer<T: Send + 'static, F: Future<Output = T> + Send + 'stat
 async fn arrive(relay: Arc<Machine>, viewer: u64) -> (Duration, Option<Ticket>) {
     let expiry = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs() + 86_400;
     let subject = format!("fan-{viewer}");
-    let claims = json!({ "play": "final", "sub": subject, "max_sessions": 1, "exp": expiry });
+    let claims = json!({ "play": "final", "room": ["chat"], "sub": subject, "max_sessions": 1, "exp": expiry });
     let query = format!("token={}", signing::sign(TOKEN_SECRET, &claims).unwrap());
     let address = IpAddr::from((0x0a00_0000 + viewer as u32).to_be_bytes());
     let action = headwater_access::Action::Play;

@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use headwater_cluster::command::{
-    Answer, Claim, Command, Extension, NodeInfo, NodeState, Role, Settings,
-};
+use headwater_cluster::command::{Answer, Claim, Command, Extension, NodeInfo, NodeState, Role};
 use headwater_cluster::id::{Incarnation, NodeId, NodeName, Region, WallTime};
 use headwater_cluster::simulated::FeedSource;
 use headwater_media::id::{DiscontinuitySeq, Epoch, GroupSeq, SessionId, StreamName};
@@ -25,8 +23,9 @@ const NEARBY: Duration = Duration::from_millis(1);
 const REPLICATION: Duration = Duration::from_millis(3);
 /// Until the cluster knows that an origin is dead.
 const DETECTION: Duration = Duration::from_secs(1);
-/// A stream with a keyframe each second extends its reservation this often.
-const EXTENSION_MS: usize = 8_000;
+const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
+/// A stream with a keyframe each second extends its reservation after this many sweeps.
+const EXTENSION_SWEEPS: usize = 32;
 const INCARNATION: Incarnation = Incarnation(1);
 
 pub(super) struct World {
@@ -45,8 +44,6 @@ impl World {
     pub(super) async fn start(relays: u64, regions: u64) -> Arc<Self> {
         let (directory, machines) = Default::default();
         let world = Arc::new(Self { directory, machines, began: Instant::now(), regions });
-        let settings = Settings { streams_max: 100_000, names_max: 200_000 };
-        world.decide(&Command::PutSettings { settings, expects: None });
         (1..=ORIGINS + relays).for_each(|id| drop(world.decide(&Command::PutNode(world.info(id)))));
         let machines = (1..=ORIGINS + relays).map(|id| (id, Machine::new(&world, id)));
         world.machines.get_or_init(|| machines.collect());
@@ -192,20 +189,21 @@ impl World {
         sleep(Duration::from_secs(1)).await;
     }
 
+    /// Each owner's sweep extends all reservations that are due, in one command.
     async fn extend(self: Arc<Self>, streams: Vec<(StreamName, u64)>) {
-        let mut ticks = tokio::time::interval(NEARBY);
-        for tick in 0.. {
-            ticks.tick().await;
-            let [from, to] = [tick, tick + 1].map(|it| it * streams.len() / EXTENSION_MS);
-            for (stream, owner) in (from..to).map(|number| &streams[number % streams.len()]) {
-                let extension = Extension {
-                    stream: stream.clone(),
-                    epoch: Epoch(1),
-                    reserved_to: GroupSeq(tick as u64 + 100),
-                    discontinuity: DiscontinuitySeq(0),
-                };
-                if self.machine(*owner).is_running() {
-                    let (node, streams) = (NodeId(*owner), vec![extension]);
+        for sweep in 0.. {
+            sleep(SWEEP_INTERVAL).await;
+            let extension = |(stream, _): &(StreamName, u64)| Extension {
+                stream: stream.clone(),
+                epoch: Epoch(1),
+                reserved_to: GroupSeq(sweep as u64 + 100),
+                discontinuity: DiscontinuitySeq(0),
+            };
+            for owner in (1..=ORIGINS).filter(|owner| self.machine(*owner).is_running()) {
+                let owned = streams.iter().filter(|(_, at)| *at == owner);
+                let due = owned.skip(sweep % EXTENSION_SWEEPS).step_by(EXTENSION_SWEEPS);
+                let (node, streams) = (NodeId(owner), due.map(extension).collect::<Vec<_>>());
+                if !streams.is_empty() {
                     self.decide(&Command::Extend { node, incarnation: INCARNATION, streams });
                 }
             }
