@@ -21,27 +21,32 @@ import {
   startRelays,
 } from './tools.mjs';
 
-const ROOM = 'live/final';
+const STREAM = 'live/final';
+/** Its voters are guests, since a viewer's open connection needs no further check either. */
+const ROOM = 'open/final';
 const [twin, million] = ['twin', 'final'].map((name) =>
   JSON.parse(fs.readFileSync(path.join(OUT, `crowd-${name}.json`), 'utf8')),
 );
 
 const origins = await startCluster('crowd', 3, { env: { ...TICKETS, ...GUESTS } });
 const relays = await startRelays(origins[0], twin.relays, { ...PATIENT, ...GUESTS });
-const encoder = await publish(origins[1], [ROOM]);
+const encoder = await publish(origins[1], [STREAM]);
 const relayOf = (viewer) => relays[(Math.imul(viewer, 0x9e37_79b1) >>> 8) % relays.length];
-const listeners = relays.map(({ url }) => new WebSocket(`${url.replace('http', 'ws')}/rooms/${ROOM}?name=listener`));
+const listening = new AbortController();
+for (const { url } of relays) {
+  const { body } = await fetch(`${url}/rooms/${ROOM}/-/events?name=listener`, { signal: listening.signal });
+  body.pipeTo(new WritableStream()).catch((error) => assert.ok(listening.signal.aborted, error));
+}
 
 async function arrive(viewer, relay = relayOf(viewer)) {
-  const token = sign({ play: ROOM, room: ['chat'], sub: `fan-${viewer}`, max_sessions: 1 });
+  const token = sign({ play: STREAM, room: ['chat'], sub: `fan-${viewer}`, max_sessions: 1 });
   const answers = await Promise.all([
-    request(relay, `/hls/${ROOM}/index.m3u8?token=${token}`, { viewer }),
-    request(relay, `/rooms/${ROOM}?token=${token}`, { viewer, body: { kind: 'ping' } }),
+    request(relay, `/hls/${STREAM}/index.m3u8?token=${token}`, { viewer }),
+    request(relay, `/rooms/${STREAM}?token=${token}`, { viewer, body: { kind: 'ping' } }),
   ]);
   return answers.every(({ status }) => status === 200);
 }
 
-/** As a guest, since a viewer's open connection needs no further check. */
 async function takePart(voter) {
   const say = (body) => request(relayOf(voter), `/rooms/${ROOM}?name=fan-${voter}`, { viewer: voter, body });
   const [vote] = await Promise.all([
@@ -94,5 +99,5 @@ await compare('voting', 'room', [twin.viewers / 3, 10, 10], takePart);
 await change(origins[0], 'POST', `${ROOM}/-/polls/best/close`);
 const [{ votes }] = (await origins[0].api(`/api/v1/rooms/${ROOM}`)).polls;
 assert.deepEqual(votes, Array(4).fill(twin.viewers / 12));
-for (const listener of listeners) listener.close();
+listening.abort();
 await end(encoder, relays, origins);

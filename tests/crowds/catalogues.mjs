@@ -12,7 +12,7 @@ const DESCRIPTION = 'A plain oak chair with a woven seat. '.repeat(7).trim();
 const rows = Array.from({ length: 200 }, (_, lot) => `${lot + 1},Chair ${lot + 1},${DESCRIPTION},10\n`);
 const catalogue = `lot,title,description,start\n${rows.join('')}`;
 
-const env = { ...PATIENT, ...GUESTS };
+const env = { ...PATIENT, ...GUESTS, HEADWATER_AUTH__OPEN: 'true' };
 const origin = await startNode('crowd-origin', { env });
 await change(origin, 'PUT', 'auction/-/lots/1', {});
 let amount = 0;
@@ -52,6 +52,7 @@ await bidDuring(`${SALES} catalogues`, async () => {
 });
 
 const earlier = await snapshotBytes();
+console.log(`the last snapshot has ${earlier >> 20} MiB; the next follows ${earlier >> 14} entries`);
 await bidDuring(
   'a snapshot of all',
   () => until('it is made', async () => (await snapshotBytes()) > earlier, 900_000),

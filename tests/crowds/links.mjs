@@ -1,7 +1,8 @@
-// The packets between 20 relays: with nothing to do, after 40 streams have ended there, and after a read at each.
+// The packets between 20 relays: idle, with 40 streams, after a read of the API at each, and once the streams have ended.
 import fs from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startNode } from '../e2e/lib/node.mjs';
+import { until } from '../e2e/lib/wait.mjs';
 import { PATIENT, end, goal, publish, startRelays } from './tools.mjs';
 
 const RELAYS = 20;
@@ -37,6 +38,11 @@ const after = await packets();
 goal(`after reads of the API at each, ${after}`, after <= 1.1 * before);
 
 await encoder.stop();
-await sleep(8_000);
+await until(
+  'the streams have ended',
+  async () => (await fetch(`${relays[0].url}/api/v1/streams/live/0`)).status === 404,
+  60_000,
+);
+await sleep(3_000);
 console.log(`while their hops are open and carry nothing, ${await packets()}`);
 await end(relays, origin);

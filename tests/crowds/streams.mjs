@@ -6,14 +6,14 @@ import { GUESTS, TICKETS, bid, change, cpuDuring, end, goal, publish } from './t
 const BIDS = 5_000;
 
 const origin = await startNode('crowd-origin', { env: { ...TICKETS, ...GUESTS } });
-await change(origin, 'PUT', 'auction/-/lots/1', {});
+await change(origin, 'PUT', 'open/auction/-/lots/1', {});
 let amount = 0;
 
 /** In microseconds, less what the streams take meanwhile. */
 async function cpuOfBid() {
   const idle = await cpuDuring([origin], () => sleep(10_000));
   const busy = await cpuDuring([origin], async () => {
-    for (let count = 0; count < BIDS; count += 1) await bid(origin, 'auction', (amount += 1));
+    for (let count = 0; count < BIDS; count += 1) await bid(origin, 'open/auction', (amount += 1));
   });
   return Math.round(((busy.cpu - (idle.cpu / idle.seconds) * busy.seconds) / BIDS) * 1e6);
 }

@@ -10,9 +10,10 @@ import { KEYS, sign } from '../e2e/lib/tokens.mjs';
 import { OUT, until } from '../e2e/lib/wait.mjs';
 import { cpuSeconds } from '../peers/measure.mjs';
 
-/** So many nodes share the machine that a slow one must not count as dead. */
+/** So many nodes share the machine that a slow one must not count as dead. This program is the viewers' proxy. */
 export const PATIENT = {
   RUST_LOG: 'warn',
+  HEADWATER_AUTH__PROXIES: '127.0.0.1',
   HEADWATER_CLUSTER__ELECTION_MIN: '2s',
   HEADWATER_CLUSTER__ELECTION_MAX: '4s',
   HEADWATER_CLUSTER__SUSPECT_AFTER: '4s',
@@ -23,7 +24,8 @@ export const GUESTS = {
   HEADWATER_ROOMS__SUBJECT_RATE: '0',
   HEADWATER_ROOMS__ADDRESS_RATE: '0',
 };
-export const TICKETS = { ...KEYS, ...PATIENT };
+/** Streams need a token, except below `open`. */
+export const TICKETS = { ...KEYS, ...PATIENT, HEADWATER_AUTH__RULES: '[{streams="open/*",play="anyone"}]' };
 
 const agent = new http.Agent({ keepAlive: true, maxFreeSockets: 4096 });
 

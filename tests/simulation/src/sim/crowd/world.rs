@@ -32,7 +32,7 @@ pub(super) struct World {
     pub(super) directory: Arc<FeedSource>,
     machines: OnceLock<BTreeMap<u64, Arc<Machine>>>,
     began: Instant,
-    /// The regions in use. A single one is next to the origins.
+    /// The regions in use. A single one is not the origins', but next to it, as on one machine.
     regions: u64,
 }
 
@@ -67,7 +67,11 @@ impl World {
 
     /// Three relays in a row share a region, and each follows another origin.
     pub(super) fn region(&self, node: u64) -> usize {
-        if is_origin(node) { 0 } else { ((node - 1 - ORIGINS) / ORIGINS % self.regions) as usize }
+        match (is_origin(node), self.regions) {
+            (true, _) => 0,
+            (false, 1) => 1,
+            (false, regions) => ((node - 1 - ORIGINS) / ORIGINS % regions) as usize,
+        }
     }
 
     /// One way.
