@@ -27,6 +27,7 @@ mod log;
 mod machine;
 mod policy;
 pub(crate) mod relay_cache;
+mod snapshot_file;
 #[cfg(test)]
 mod tests;
 

@@ -32,13 +32,20 @@ async function bidDuring(what, work, pauseMs = 10) {
   await bidding;
   const seconds = Math.round((performance.now() - start) / 1000);
   const [p99, most] = [0.99, 1].map((share) => Math.round(percentile(times, share)));
+  console.log(`syncs of the log so far that took over 50 ms: ${await slowSyncs()}`);
   goal(`${what} in ${seconds} s; ${times.length} bids meanwhile: p99 ${p99} ms, at most ${most} ms`, most <= 100);
   return result;
 }
 
-async function snapshotBytes() {
-  const metrics = await (await fetch(`${origin.url}/metrics`)).text();
-  return Number(metrics.match(/^headwater_cluster_snapshot_bytes (.*)/m)?.[1]);
+async function metric(name) {
+  const lines = (await (await fetch(`${origin.url}/metrics`)).text()).split('\n');
+  return Number(lines.find((line) => line.startsWith(`headwater_cluster_${name} `))?.split(' ')[1]);
+}
+
+const snapshotBytes = () => metric('snapshot_bytes');
+
+async function slowSyncs() {
+  return (await metric('log_sync_seconds_count')) - (await metric('log_sync_seconds_bucket{le="0.05"}'));
 }
 
 await bidDuring(`${SALES} catalogues`, async () => {

@@ -7,7 +7,7 @@
 #![allow(clippy::disallowed_methods, reason = "a driver: measures how long the disk takes")]
 
 use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -34,8 +34,6 @@ const QUEUE_MAX: usize = 1_024;
 const BATCH_MAX: usize = 256;
 /// redb's cache size. The log is small and mirrored in memory.
 const CACHE_BYTES: usize = 8 * 1024 * 1024;
-/// A snapshot is synced piece by piece, since a sync of the log may have to wait for it.
-const SNAPSHOT_PIECE_BYTES: usize = 4 * 1024 * 1024;
 /// A slower sync is logged: with such a disk no election completes in time.
 const SLOW: Duration = TURN;
 /// Minimum interval between those warnings.
@@ -157,21 +155,8 @@ fn read_log(database: &Database) -> Result<Recovered, redb::Error> {
     Ok(recovered)
 }
 
-fn sync_folder(folder: &Path) -> io::Result<()> {
+pub(super) fn sync_folder(folder: &Path) -> io::Result<()> {
     File::open(folder)?.sync_all()
-}
-
-/// Replaces the snapshot atomically.
-fn write_snapshot(folder: &Path, record: &[u8]) -> io::Result<()> {
-    let new = folder.join("snapshot.new");
-    let mut file = File::create(&new)?;
-    for piece in record.chunks(SNAPSHOT_PIECE_BYTES) {
-        file.write_all(piece)?;
-        file.sync_data()?;
-    }
-    file.sync_all()?;
-    fs::rename(&new, folder.join(SNAPSHOT_FILE))?;
-    sync_folder(folder)
 }
 
 impl Journal for Disk {
@@ -188,7 +173,7 @@ impl Journal for Disk {
         Box::pin(async move {
             let written = tokio::task::spawn_blocking(move || {
                 let _one = one.lock();
-                disk_space.write(|| write_snapshot(&folder, &record))
+                disk_space.write(|| super::snapshot_file::write(&folder, &record))
             });
             written.await.map_err(io::Error::other)?
         })
