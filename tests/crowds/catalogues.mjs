@@ -39,7 +39,7 @@ async function bidDuring(what, work, pauseMs = 10) {
 
 async function metric(name) {
   const lines = (await (await fetch(`${origin.url}/metrics`)).text()).split('\n');
-  return Number(lines.find((line) => line.startsWith(`headwater_cluster_${name} `))?.split(' ')[1]);
+  return Number(lines.find((line) => line.startsWith(`headwater_cluster_${name} `))?.split(' ')[1] ?? 0);
 }
 
 const snapshotBytes = () => metric('snapshot_bytes');
