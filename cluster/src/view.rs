@@ -150,11 +150,12 @@ pub(crate) struct Views {
 
 impl Views {
     pub(crate) fn publish(&self, view: Arc<View>) {
+        // First, since a reader that news wake may look there, and is not woken again.
+        self.all.send_replace(Arc::clone(&view));
         self.changes.send_if_modified(|known| {
             let earlier = std::mem::replace(known, Arc::clone(&view));
             view.has_news_since(&earlier)
         });
-        self.all.send_replace(view);
     }
 
     pub(crate) fn all(&self) -> watch::Receiver<Arc<View>> {
@@ -168,6 +169,10 @@ impl Views {
 
 #[cfg(test)]
 mod tests {
+    use std::pin::pin;
+    use std::sync::OnceLock;
+    use std::task::{Context, Wake, Waker};
+
     use super::*;
     use crate::command::{Command, Settings};
     use crate::state::{Shards, State};
@@ -186,6 +191,31 @@ mod tests {
         state.apply(2, &Command::PutSettings { settings, expects: None });
         publish(&state);
         assert!(changes.has_changed().unwrap());
+    }
+
+    /// Runs at the instant of its waking, as a task on another thread may.
+    struct Reader {
+        all: watch::Receiver<Arc<View>>,
+        index_seen: OnceLock<u64>,
+    }
+
+    impl Wake for Reader {
+        fn wake(self: Arc<Self>) {
+            self.index_seen.get_or_init(|| self.all.borrow().index());
+        }
+    }
+
+    #[test]
+    fn a_reader_that_news_wake_finds_them_in_the_view() {
+        let (mut state, views) = (State::default(), Views::default());
+        let reader = Arc::new(Reader { all: views.all(), index_seen: OnceLock::new() });
+        let (waker, mut changes) = (Waker::from(reader.clone()), views.changes());
+        let mut changed = pin!(changes.changed());
+        assert!(changed.as_mut().poll(&mut Context::from_waker(&waker)).is_pending());
+        let settings = Settings { streams_max: 1, names_max: 2 };
+        state.apply(1, &Command::PutSettings { settings, expects: None });
+        views.publish(Arc::new(state.directory().into()));
+        assert_eq!(reader.index_seen.get(), Some(&1));
     }
 
     #[test]
