@@ -151,8 +151,10 @@ fn record_activity(cluster: &Inner, monitor: &mut Monitor, now: Instant) {
 
 /// Warns if the quorum is lost, or if no voter can be spared.
 fn warn_about_quorum(cluster: &Inner, monitor: &mut Monitor, now: Instant) {
-    if cluster.fault.borrow().is_some() || cluster.voters().is_empty() {
-        // A faulty or removed node cannot judge the state of the others.
+    let (me, voters) = (cluster.identity.node(), cluster.voters());
+    let is_joining = !voters.contains(&me) && cluster.view().node(me).is_none();
+    if cluster.fault.borrow().is_some() || voters.is_empty() || is_joining {
+        // A faulty, removed or joining node cannot judge the state of the others.
         (monitor.no_quorum, monitor.two_voters) =
             (DelayedWarning::default(), DelayedWarning::default());
         return;
@@ -163,7 +165,7 @@ fn warn_about_quorum(cluster: &Inner, monitor: &mut Monitor, now: Instant) {
     } else if was_warned && !lost_quorum {
         tracing::info!("most of the cluster's origins answer again");
     }
-    if monitor.two_voters.is_due(cluster.voters().len() == 2, WARN_TWO_VOTERS_AFTER, now) {
+    if monitor.two_voters.is_due(voters.len() == 2, WARN_TWO_VOTERS_AFTER, now) {
         tracing::warn!(
             "two origins vote, and each needs the other: let a third one join, or remove one before you stop it"
         );

@@ -64,4 +64,14 @@ mod tests {
         assert_eq!(earlier.metadata().unwrap().len(), STEP_BYTES);
         assert_eq!(fs::read(path).unwrap(), b"newest");
     }
+
+    #[test]
+    fn an_earlier_snapshot_that_cannot_be_opened_is_replaced_all_the_same() {
+        let folder = TestFolder::new();
+        fs::create_dir_all(folder.path()).unwrap();
+        let path = folder.path().join(SNAPSHOT_FILE);
+        std::os::unix::fs::symlink(folder.path(), &path).unwrap();
+        write(folder.path(), b"newest").unwrap();
+        assert_eq!(fs::read(path).unwrap(), b"newest");
+    }
 }

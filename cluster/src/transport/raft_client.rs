@@ -1,16 +1,20 @@
 //! Sends Raft's RPCs to voters and learners.
 
 use std::future::Future;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::TryFutureExt as _;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
     AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
+use quinn::WriteError;
+use tokio::io::{AsyncWrite, AsyncWriteExt as _};
 
 use super::link::{Link, Links, RequestError};
 use super::raft_messages::{RaftRequest, RaftResponse};
@@ -42,6 +46,7 @@ pub(crate) struct RaftNetwork(pub(crate) Arc<Links>);
 
 /// A client for one peer.
 pub(crate) struct RaftPeer {
+    node: NodeId,
     link: Arc<Link>,
     /// Whether openraft uses it for heartbeats only.
     is_heartbeat: bool,
@@ -51,7 +56,8 @@ impl RaftNetworkFactory<TypeConfig> for RaftNetwork {
     type Network = RaftPeer;
 
     async fn new_client(&mut self, target: NodeId, node: &PeerAddress) -> RaftPeer {
-        RaftPeer { link: self.0.to(Alpn::Raft, target, &node.address), is_heartbeat: false }
+        let link = self.0.to(Alpn::Raft, target, &node.address);
+        RaftPeer { node: target, link, is_heartbeat: false }
     }
 
     async fn new_heartbeat_client(&mut self, target: NodeId, node: &PeerAddress) -> RaftPeer {
@@ -142,11 +148,20 @@ impl RaftNetworkV2<TypeConfig> for RaftPeer {
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        let (node, bytes) = (self.node.0, snapshot.snapshot.len());
         let sent = send_snapshot(&self.link, vote, snapshot.meta, snapshot.snapshot);
         let response = tokio::select! {
             closed = cancel => return Err(StreamingError::Closed(closed)),
             sent = sent => sent,
         };
+        match &response {
+            Ok(RaftResponse::Snapshot(_)) => {
+                tracing::info!(node, bytes, "an origin has the snapshot")
+            }
+            // The link reports that itself, and the answer of a node that stops is no news.
+            Err(RequestError::NotConnected(_)) | Ok(_) => {}
+            Err(error) => tracing::warn!(node, bytes, %error, "the snapshot is sent again"),
+        }
         match rpc_result(response)? {
             RaftResponse::Snapshot(response) => Ok(response),
             _ => Err(unexpected().into()),
@@ -174,7 +189,7 @@ async fn send_snapshot(
     link: &Link,
     vote: Vote,
     meta: SnapshotMeta,
-    mut bytes: Bytes,
+    bytes: Bytes,
 ) -> Result<RaftResponse, RequestError> {
     let Some(live) = link.live() else {
         return Err(RequestError::NotConnected(link.error()));
@@ -184,12 +199,21 @@ async fn send_snapshot(
     let (mut send, mut receive) = within(PIECE_TIMEOUT, live.connection.open_bi()).await?;
     let _ = send.set_priority(SNAPSHOT_PRIORITY);
     within(PIECE_TIMEOUT, wire::write(&mut send, &request, RAFT_MAX)).await?;
-    while !bytes.is_empty() {
-        let piece = bytes.split_to(bytes.len().min(PIECE_BYTES));
-        within(PIECE_TIMEOUT, send.write_chunk(piece)).await?;
-    }
+    write_pieces(&mut send, &bytes).await?;
     let _ = send.finish();
     within(INSTALL_TIMEOUT + Duration::from_secs(pieces), wire::read(&mut receive, RAFT_MAX)).await
+}
+
+async fn write_pieces(
+    stream: &mut (impl AsyncWrite + Unpin),
+    bytes: &[u8],
+) -> Result<(), RequestError> {
+    let cause =
+        |error: io::Error| error.downcast::<WriteError>().map_or(WireError::Cut, Into::into);
+    for piece in bytes.chunks(PIECE_BYTES) {
+        within(PIECE_TIMEOUT, stream.write_all(piece).map_err(cause)).await?;
+    }
+    Ok(())
 }
 
 async fn within<T, E: Into<WireError>>(
@@ -198,4 +222,29 @@ async fn within<T, E: Into<WireError>>(
 ) -> Result<T, RequestError> {
     let done = tokio::time::timeout(timeout, step).await.map_err(|_| RequestError::Timeout)?;
     Ok(done.map_err(Into::into)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::AsyncReadExt as _;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_snapshot_may_take_any_time_unless_its_receiver_stalls_or_leaves() {
+        let snapshot = vec![7; 4 * PIECE_BYTES];
+        let (mut stream, mut receiver) = tokio::io::duplex(PIECE_BYTES / 2);
+        let read_slowly = async {
+            for _ in 0..4 {
+                tokio::time::sleep(PIECE_TIMEOUT * 2 / 3).await;
+                receiver.read_exact(&mut vec![0; PIECE_BYTES]).await.unwrap();
+            }
+        };
+        tokio::join!(write_pieces(&mut stream, &snapshot), read_slowly).0.unwrap();
+        let stalled = write_pieces(&mut stream, &snapshot).await;
+        assert!(matches!(stalled, Err(RequestError::Timeout)));
+        drop(receiver);
+        let left = write_pieces(&mut stream, &snapshot).await;
+        assert!(matches!(left, Err(RequestError::Wire(WireError::Cut))));
+    }
 }

@@ -193,7 +193,11 @@ async fn holds(
         let name = room.to_owned();
         let check = move |replica: &Replica| replica.check_chunk(&name, checked, stored);
         let Some(end) = replica.with_files(check).await? else {
-            tracing::warn!(room, entry = checked.seq + 1, "a room's log is damaged here");
+            // A snapshot brings rooms without their logs.
+            let is_yet_to_come = checked.seq == 0 && replica.state().logs.awaited.contains(room);
+            if !is_yet_to_come {
+                tracing::warn!(room, entry = checked.seq + 1, "a room's log is damaged here");
+            }
             replica.suspect(room);
             return Ok(false);
         };
