@@ -1,16 +1,19 @@
-// A relay serves the same bytes as its origin, whichever of the two runs the last release.
+// A relay serves what its origin does, whichever of the two runs the last release.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { publishRtmp } from '../lib/encoders.mjs';
 import { post, publishCamera, segmentWith } from '../lib/match.mjs';
 import { BINARY, startNode } from '../lib/node.mjs';
-import { must } from '../lib/operator.mjs';
+import { call, must } from '../lib/operator.mjs';
 import { Program } from '../lib/processes.mjs';
 import { Caller, SECRET } from '../lib/sale-api.mjs';
 import { download, serve } from '../lib/services.mjs';
+import { KEYS, sign } from '../lib/tokens.mjs';
 import { until } from '../lib/wait.mjs';
 
 const STREAM = 'match/main';
+const REPORT = 'sid="a",sta=p';
+const PROXY = { HEADWATER_AUTH__PROXIES: '127.0.0.1' };
 const ENCRYPTED = { HEADWATER_DRM: '[{streams="cenc/*",scheme="cenc"},{streams="cbcs/*"}]' };
 const MIXES = [
   { name: 'old-relay', origin: BINARY, relay: process.env.E2E_RELEASED },
@@ -18,9 +21,10 @@ const MIXES = [
 ];
 
 async function startPair(t, mix, env = {}) {
-  const origin = await startNode(`mixed-${mix.name}-origin`, { binary: mix.origin, env });
+  const origin = await startNode(`mixed-${mix.name}-origin`, { binary: mix.origin, env: { ...PROXY, ...env } });
   t.after(() => origin.kill());
-  const relay = await startNode(`mixed-${mix.name}-relay`, { binary: mix.relay, join: origin, relay: true });
+  const options = { binary: mix.relay, env: PROXY, join: origin, relay: true };
+  const relay = await startNode(`mixed-${mix.name}-relay`, options);
   t.after(() => relay.kill());
   return { origin, relay };
 }
@@ -51,6 +55,57 @@ for (const mix of MIXES) {
       t.after(() => encoder.kill());
       await assertSameBytes(pair, await segmentWith(pair.relay, stream, ['senc']));
     }
+  });
+
+  test(`${mix.name}: the relay gets audio in the codec that the encoder does not send`, async (t) => {
+    const pair = await startPair(t, mix);
+    const encoder = publishRtmp(`mixed-${mix.name}-aac`, pair.origin, STREAM, { size: '320x180' });
+    t.after(() => encoder.kill());
+    const playlist = `${pair.relay.url}/hls/${STREAM}/-/audio-opus/index.m3u8`;
+    await until('it serves Opus', async () => (await download(playlist)).includes('#EXTINF'));
+  });
+
+  test(`${mix.name}: tickets are checked and counted, and the relay knows the origin's viewers`, async (t) => {
+    const { origin, relay } = await startPair(t, mix, KEYS);
+    const published = `${STREAM}?token=${sign({ publish: STREAM })}`;
+    const encoder = publishRtmp(`mixed-${mix.name}-tickets`, origin, published, { size: '320x180' });
+    t.after(() => encoder.kill());
+    const play = async (node, token, address) => {
+      const headers = { 'x-forwarded-for': address };
+      return (await fetch(`${node.url}/hls/${STREAM}/index.m3u8?token=${token}`, { headers })).status;
+    };
+    const ticket = sign({ play: STREAM, sub: 'ann', max_sessions: 1 });
+    await until('the ticket plays', async () => (await play(relay, ticket, '203.0.113.1')) === 200);
+    assert.equal(await play(origin, ticket, '203.0.113.2'), 403);
+    assert.equal(await play(relay, `${ticket}a`, '203.0.113.3'), 401);
+
+    await until('the relay counts a viewer of the origin', async () => {
+      await fetch(`${origin.url}/cmcd/${STREAM}?token=${sign({ play: STREAM })}`, { method: 'POST', body: REPORT });
+      const { quality } = await must(relay, null, `GET streams/${STREAM}`);
+      const history = await must(relay, null, `GET streams/${STREAM}/-/history`);
+      assert.deepEqual(history.unreachable, []);
+      return quality.viewers === 1 && history.watch_seconds > 0;
+    });
+  });
+
+  test(`${mix.name}: a fan at the relay chats and votes; a counted poll needs a new origin`, async (t) => {
+    const { origin, relay } = await startPair(t, mix, { HEADWATER_AUTH__KEYS: `[{secret="${SECRET}"}]` });
+    const poll = { question: 'Who?', choices: ['Ana', 'Bo'] };
+    await must(origin, null, `PUT rooms/${STREAM}/-/polls/plain`, poll);
+    const fan = new Caller(relay.url, STREAM, { play: STREAM, sub: 'ann', room: ['chat', 'vote'] });
+    const heard = await fan.listen();
+    t.after(heard.stop);
+    assert.equal((await fan.send({ kind: 'chat', text: 'Hello' })).accepted, true);
+    assert.equal((await fan.send({ kind: 'vote', poll: 'plain', choice: 1 })).accepted, true);
+    const hears = (check) => heard.messages().some(check);
+    await until('both are heard', () => hears(({ text }) => text === 'Hello') && hears(({ votes }) => votes?.[1]));
+
+    const counted = await call(origin, null, `PUT rooms/${STREAM}/-/polls/crowd`, { ...poll, counted: true });
+    if (mix.origin !== BINARY) return assert.equal(counted.status, 400);
+    assert.equal((await fan.send({ kind: 'vote', poll: 'crowd', choice: 1 })).accepted, true);
+    await must(origin, null, `POST rooms/${STREAM}/-/polls/crowd/close`);
+    const isResult = ({ poll, state, votes }) => poll === 'crowd' && state === 'closed' && votes.join() === '0,1';
+    await until('the result is heard', () => hears(isResult));
   });
 }
 

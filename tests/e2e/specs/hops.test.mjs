@@ -6,7 +6,9 @@ import { after, before, test } from 'node:test';
 import { launch, open } from '../lib/browser.mjs';
 import { allowedOverFloor, checkHls, measureFloor, measureHls, measureWhep } from '../lib/latency.mjs';
 import { BINARY, startNode } from '../lib/node.mjs';
+import { publishRtmp } from '../lib/encoders.mjs';
 import { publishPattern } from '../lib/fixture.mjs';
+import { download } from '../lib/services.mjs';
 import { report, until } from '../lib/wait.mjs';
 
 const STREAM = 'far/away';
@@ -54,4 +56,21 @@ test('two relay hops add little latency', async () => {
   report('hops', { floor, whep, whepOverFloorMs: over, hls, delayMs: coming.delay_ms });
   assert.ok(over <= allowedOverFloor(floor, WHEP_OVER_FLOOR_MS), `WHEP is ${over} ms over the browser's floor`);
   checkHls(hls, HLS_P95_MS);
+});
+
+test('the owner converts audio only once a viewer at a relay needs it', async (t) => {
+  const [origin, ...relays] = nodes;
+  const encoder = publishRtmp('hops-aac', origin, 'far/aac', { size: '320x180' });
+  t.after(() => encoder.kill());
+  const serves = (relay, track) =>
+    until(`${relay.name} serves ${track}`, async () =>
+      (await download(`${relay.url}/hls/far/aac/-/${track}/index.m3u8`)).includes('#EXTINF'),
+    );
+  const isConverted = async () => (await origin.api('/api/v1/streams/far/aac')).tracks.some(isOpus);
+  const isOpus = ({ name }) => name === 'audio-opus';
+  for (const relay of relays) await serves(relay, 'audio');
+  assert.equal(await isConverted(), false);
+  const { nodes: planned } = await origin.api('/api/v1/cluster/tree/far/aac');
+  await serves(nodes[planned.find(({ depth }) => depth === 2).id - 1], 'audio-opus');
+  assert.equal(await isConverted(), true);
 });

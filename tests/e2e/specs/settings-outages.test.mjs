@@ -231,6 +231,36 @@ test('a stream’s last hour outlasts its owner, and then the origins that had c
   assert.ok(await hasStep(owner));
 });
 
+test('a new leader collects a relay’s viewers, and without origins the relay shows its own', async (t) => {
+  const [leader, owner, third] = await thaw();
+  await publish(t, owner, 'live/far');
+  const history = (node) => api(node, 'GET streams/live/far/-/history');
+  const report = () => fetch(`${relay.url}/cmcd/live/far`, { method: 'POST', body: 'sid="fan",sta=p' });
+  const viewers = async (node) => (await api(node, 'GET streams/live/far')).quality.viewers;
+  await fetch(`${relay.url}/hls/live/far/index.m3u8`);
+  const [{ time }] = await until('the relay has a viewer', async () => {
+    await report();
+    const watched = (await history(relay)).points.filter((point) => point.viewers);
+    return watched.length > 0 && watched;
+  });
+  t.after(() => Promise.all([...origins, relay].filter(({ program }) => !program.alive).map((node) => node.restart())));
+  await leader.program.kill();
+  const line = `copied step=${time / 10_000 + 2} `;
+  await until('both origins have copied it', () => hasLogged(owner, line) && hasLogged(third, line), 60_000);
+  await relay.program.kill();
+  for (const node of [owner, third]) {
+    assert.equal((await history(node)).points.find((point) => point.time === time).viewers, 1, node.name);
+  }
+
+  await relay.restart();
+  await fetch(`${relay.url}/hls/live/far/index.m3u8`);
+  await until('it has the viewer again', async () => (await report()) && (await history(relay)).watch_seconds > 0);
+  await Promise.all([owner, third].map(({ program }) => program.kill()));
+  await until('it shows its own viewer', async () => (await report()) && (await history(relay)).peak_viewers === 1);
+  assert.deepEqual((await history(relay)).unreachable.toSorted(), [owner.name, third.name].toSorted());
+  assert.equal(await viewers(relay), 1);
+});
+
 test('a relay keeps its audit entries and webhook events until an origin is back', async (t) => {
   const [origin] = await thaw();
   const hook = await serve(() => ({}));

@@ -375,6 +375,37 @@ async fn a_parent_can_revoke_a_stream_and_announce_its_shutdown() {
 }
 
 #[tokio::test]
+async fn a_child_of_an_older_release_is_not_expected_to_request_its_audio() {
+    let origin = Origin::new();
+    origin.add(&broadcast("a"), 1);
+    let (parent, child) = origin.connect(origin.address()).await;
+    let (hop, driver) = Hop::new(parent, HopOptions::new("p"), origin.streams.clone());
+    tokio::spawn(driver);
+    let (version, node) = (String::new(), "older".to_owned());
+    let hello = wire::Message::Hello { version, node, time: wall(), announcements: false };
+    let subscribe = wire::Message::Subscribe {
+        id: 1,
+        stream: name("a"),
+        track: None,
+        epoch: Epoch(1),
+        start: wire::StartAt::Newest,
+        priority: UNWATCHED,
+        max_age_ms: 2_000,
+    };
+    let (mut send, _receive) = child.open_bi().await.unwrap();
+    for message in [hello, subscribe] {
+        send.write_all(&wire::encode_message(&message)).await.unwrap();
+    }
+    until("its subscription", || hop.status().borrow().subscriptions == 1).await;
+    let is_asked_for_audio = || origin.streams.is_asked_for_audio.load(Ordering::Relaxed);
+    assert!(!is_asked_for_audio());
+
+    let edge = Edge::new(&[origin.hop(origin.address()).await]);
+    let _pull = edge.pull("a");
+    until("a newer child's subscription", is_asked_for_audio).await;
+}
+
+#[tokio::test]
 async fn a_peer_that_breaks_the_protocol_is_disconnected() {
     let origin = Origin::new();
     let unknown = [0x7f_u8, 0];

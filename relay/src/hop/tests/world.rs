@@ -69,6 +69,8 @@ pub(super) struct Streams {
     pub(super) table: Mutex<HashMap<StreamName, (Broadcast, Epoch)>>,
     pub(super) hint: Mutex<Option<String>>,
     pub(super) last_priority: Arc<LastPriority>,
+    /// Whether a child has subscribed that names the audio it needs.
+    pub(super) is_asked_for_audio: AtomicBool,
 }
 
 /// The last priority that a child gave a stream.
@@ -95,6 +97,16 @@ impl Source for Streams {
         let (broadcast, epoch) =
             table.get(stream).cloned().ok_or(Refusal { hint, ..Refusal::new(code) })?;
         Ok(Found { hold: Some(self.last_priority.clone()), ..Found::owned(broadcast, epoch) })
+    }
+
+    fn take_as_requested(
+        &self,
+        stream: &StreamName,
+        from: (Epoch, &StartAt),
+        terms: Terms,
+    ) -> Result<Found, Refusal> {
+        self.is_asked_for_audio.store(true, Ordering::Relaxed);
+        self.take(stream, from, terms)
     }
 }
 

@@ -337,13 +337,17 @@ async fn a_bridge_ends_after_its_last_listener_and_can_begin_again() {
 }
 
 #[tokio::test]
+#[allow(clippy::disallowed_methods, reason = "requests expire by the real clock")]
 async fn only_the_owner_transcodes() {
     let mut opus = source(AudioTarget::Opus, 1);
     opus.write(0..0);
     let here = AudioBridges::new(Clock::start(), AudioOptions::default(), Arc::new(|_| None));
     let (broadcast, target) = (opus.broadcast.clone(), AudioTarget::Aac);
-    assert!(here.listen(&broadcast, target).is_none());
+    let requests = || broadcast.rendition_requests(Instant::now());
     assert!(here.is_transcoded_remotely(&broadcast));
+    assert!(requests().is_empty());
+    assert!(here.listen(&broadcast, target).is_none());
+    assert_eq!(requests()[0].name, target.track_name(), "it is requested from the owner");
     assert!(broadcast.track(&target.track_name()).is_none(), "no bridge was started");
     // A second set of bridges stands in for the owner and the link from it.
     let owner = AudioBridges::new(Clock::start(), AudioOptions::default(), published(&opus));
