@@ -126,12 +126,11 @@ test('an old relay takes bids in a sale with the new rules, and passes on a paus
   assert.equal((await bidder.send(maximum)).amount, 25_500);
 });
 
-test('an old relay reports its viewers to a stored webhook that also names a new event', async (t) => {
-  const { origin, relay } = await startPair(t, MIXES[0]);
+async function checkWebhook(t, mix, events) {
+  const { origin, relay } = await startPair(t, mix);
   const hook = await serve(() => ({}));
   t.after(hook.stop);
-  const webhook = { url: hook.url, events: ['bidder.outbid', 'session.started'] };
-  await must(origin, null, 'PUT settings/webhooks/shop', webhook);
+  await must(origin, null, 'PUT settings/webhooks/shop', { url: hook.url, events });
   const camera = publishCamera(origin, STREAM);
   t.after(() => camera.kill());
   await segmentWith(relay, STREAM, []);
@@ -140,4 +139,10 @@ test('an old relay reports its viewers to a stored webhook that also names a new
   t.after(() => viewer.kill());
   const isViewer = ({ body }) => JSON.parse(body).session.role === 'viewer';
   await until('the webhook hears of the viewer', () => hook.requests.some(isViewer));
-});
+}
+
+test('an old relay reports its viewers to a stored webhook that also names a new event', (t) =>
+  checkWebhook(t, MIXES[0], ['bidder.outbid', 'session.started']));
+
+test("an old origin posts a new relay's viewers to a stored webhook", (t) =>
+  checkWebhook(t, MIXES[1], ['session.started']));

@@ -27,6 +27,8 @@ macro_rules! call_kinds {
 call_kinds! {
     /// A relay hands its audit entries to an origin. JSON follows.
     AuditEntries = b'A',
+    /// Like [`Self::PostWebhook`], with a line for each of several events.
+    PostWebhooks = b'B',
     /// An origin has the leader change settings. The rest is sealed, so no relay can make one.
     ChangeSettings = b'C',
     /// Posts an event to a stream's owner, or copies its state to another origin. JSON follows.

@@ -1,6 +1,7 @@
 //! Delivers events to one receiver: signed, with retries, from bounded queues.
 
 use headwater_config::HttpUrl;
+use headwater_context::gather::is_left_to_origin;
 use headwater_context::meeting::{ReceiverId, Undelivered};
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
@@ -18,6 +19,7 @@ use http::header::CONTENT_TYPE;
 use http::{Request, StatusCode};
 use tokio::sync::mpsc;
 
+use super::batches::{self, Lost, Origin};
 use super::{Webhooks, by_origin};
 use crate::config::Webhook;
 
@@ -52,13 +54,8 @@ impl Receiver {
             clock: *clock,
         });
         let queues = std::array::from_fn(|_| {
-            let (queue, mut events) = mpsc::channel(QUEUE_EVENTS_MAX);
-            let sender = Arc::clone(&sender);
-            tasks.spawn(async move {
-                while let Some(event) = events.recv().await {
-                    sender.deliver(event).await;
-                }
-            });
+            let (queue, events) = mpsc::channel(QUEUE_EVENTS_MAX);
+            tasks.spawn(Arc::clone(&sender).empty(events));
             queue
         });
         Self { sender, queues, hasher: RandomState::new() }
@@ -114,10 +111,22 @@ impl Receiver {
 
     /// Never waits: if the queue is full, the event is dropped.
     pub(super) fn queue(&self, topic: &str, event: Bytes) {
-        let queue = self.queues.get(self.hasher.hash_one(topic) as usize % QUEUES);
-        if queue.is_none_or(|queue| queue.try_send(event).is_err()) {
+        if self.queue_of(topic).is_none_or(|queue| queue.try_send(event).is_err()) {
             self.sender.give_up("dropped", "too many events are waiting for it");
         }
+    }
+
+    /// Relays get half of each queue, so that a crowd does not cost an origin its own events.
+    pub(super) fn has_slot_for_relay(&self, topic: &str) -> bool {
+        self.queue_of(topic).is_some_and(|queue| queue.capacity() > QUEUE_EVENTS_MAX / 2)
+    }
+
+    pub(super) fn refuse(&self, why: &str) {
+        self.sender.give_up("failed", why);
+    }
+
+    fn queue_of(&self, topic: &str) -> Option<&mpsc::Sender<Bytes>> {
+        self.queues.get(self.hasher.hash_one(topic) as usize % QUEUES)
     }
 }
 
@@ -132,6 +141,20 @@ struct Sender {
 impl Sender {
     fn url(&self) -> &str {
         self.webhook.url.as_ref().map_or("", HttpUrl::as_str)
+    }
+
+    /// Delivers a queue's events until it is closed.
+    async fn empty(self: Arc<Self>, mut queue: mpsc::Receiver<Bytes>) {
+        let (Some(id), Some(cluster)) = (&self.stored_id, &self.upstream) else {
+            while let Some(event) = queue.recv().await {
+                self.deliver(event).await;
+            }
+            return;
+        };
+        let origin = ByOrigin { sender: &self, cluster, id };
+        if let Err(Lost { events, why }) = batches::forward(queue, &origin).await {
+            (0..events).for_each(|_| self.give_up("failed", &why));
+        }
     }
 
     async fn deliver(&self, event: Bytes) {
@@ -158,6 +181,29 @@ impl Sender {
         if FAILURES.may_log() {
             tracing::warn!(receiver = url_for_display(self.url()), why, "a webhook event is lost");
         }
+    }
+}
+
+/// A relay's sender for a stored webhook.
+struct ByOrigin<'a> {
+    sender: &'a Sender,
+    cluster: &'a Cluster,
+    id: &'a str,
+}
+
+impl Origin for ByOrigin<'_> {
+    fn takes_batches(&self) -> bool {
+        is_left_to_origin(self.cluster)
+    }
+
+    async fn offer(&self, events: &[Bytes]) -> anyhow::Result<usize> {
+        let taken = by_origin::offer(self.cluster, self.id, events).await?;
+        events.iter().take(taken).for_each(|_| count("delivered"));
+        Ok(taken)
+    }
+
+    async fn deliver_one(&self, event: Bytes) {
+        self.sender.deliver(event).await;
     }
 }
 

@@ -1,5 +1,6 @@
 //! `[[webhooks]]`: tells the operator's services about streams, sessions, lots and publishers' problems.
 
+mod batches;
 mod by_origin;
 mod delivery;
 mod shows;

@@ -190,14 +190,47 @@ async fn a_streams_events_tell_of_its_publisher_and_not_of_its_fallback() {
     expect("stream.started").await;
 }
 
-#[tokio::test]
-async fn an_origin_posts_only_session_events_for_a_relay_and_only_to_stored_webhooks() {
-    let mut service = Service::start().await;
+/// An origin with the stored webhook "hook".
+async fn with_stored_webhook(url: &str) -> Observed {
     let observed = Observed::new("").await;
-    let mut config = Tree::parse(&[SCHEMA], &webhook(&service.url)).unwrap();
+    let mut config = Tree::parse(&[SCHEMA], &webhook(url)).unwrap();
     let stored: Webhook = config.list::<Webhook>()[0].clone();
     config.add_stored(&[(&"hook".into(), &stored as &dyn Entry)]);
     observed.observer.webhooks.configure(&config);
+    observed
+}
+
+/// The answer to a relay's batch of events of one session.
+fn offer_batch(observed: &Observed, id: &str, events: &[&str]) -> String {
+    let line = |event| json!({ "event": event, "session": { "id": "1" } }).to_string();
+    let lines: Vec<_> = events.iter().map(line).collect();
+    let call = format!("{id} {}", lines.join("\n"));
+    String::from_utf8(observed.observer.webhooks.answer_relays_batch(call.as_bytes())).unwrap()
+}
+
+#[tokio::test]
+async fn an_origin_posts_the_session_events_of_a_relays_batch_in_order() {
+    let mut service = Service::start().await;
+    let observed = with_stored_webhook(&service.url).await;
+    let events = ["session.started", "lot.closed", "session.ended"];
+    assert_eq!(offer_batch(&observed, "unknown", &events), "null");
+    assert_eq!(offer_batch(&observed, "hook", &events), "3");
+    drain(&observed).await;
+    let posted: Vec<_> = service.take_all().iter().map(|it| it.json()["event"].clone()).collect();
+    assert_eq!(posted, ["session.started", "session.ended"]);
+}
+
+#[tokio::test]
+async fn relays_fill_only_half_of_an_origins_queue() {
+    let observed = with_stored_webhook(&broken_service().await).await;
+    assert_eq!(offer_batch(&observed, "hook", &["session.started"; 2_000]), "1024");
+    assert_eq!(offer_batch(&observed, "hook", &["session.ended"]), "0");
+}
+
+#[tokio::test]
+async fn an_origin_posts_only_session_events_for_a_relay_and_only_to_stored_webhooks() {
+    let mut service = Service::start().await;
+    let observed = with_stored_webhook(&service.url).await;
     for (id, event, status) in [
         ("hook", "lot.closed", "400"),
         ("file-1", "session.ended", "503"),
