@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::entry::Hash;
-use crate::rules::Receipt;
+use crate::message::Refused;
+use crate::rules::{Limit, Receipt, Refusal};
 
 const ALGORITHM: &str = "EdDSA";
 
@@ -21,11 +22,24 @@ pub(crate) struct Signed {
     pub(crate) signature: Option<String>,
     /// The JSON of its entry's `private`.
     pub(crate) private: Option<String>,
+    /// What a [`Refusal::Full`] would mean. The node that was asked knows it.
+    #[serde(skip)]
+    pub(crate) limit: Option<Limit>,
 }
 
 impl Signed {
     pub(crate) fn bare(receipt: Receipt) -> Self {
-        Self { receipt, signature: None, private: None }
+        Self { receipt, signature: None, private: None, limit: None }
+    }
+
+    /// The entry's number and hash, or the refusal in words.
+    pub(crate) fn outcome(&self) -> Result<(u64, Hash), Refused> {
+        self.receipt.outcome.map_err(|refusal| match self.limit {
+            Some(limit) if refusal == Refusal::Full => {
+                Refused::new(refusal.reason(), limit.to_string())
+            }
+            _ => refusal.into(),
+        })
     }
 
     pub(crate) fn private_members<T: DeserializeOwned>(&self) -> Option<T> {

@@ -51,8 +51,8 @@ pub(super) type Done = Result<Json<ReceiptView>, Problem>;
 /// A refusal becomes a problem.
 pub(super) fn accepted(room: &StreamName, signed: Signed) -> Done {
     let private = signed.private_members();
+    let (seq, hash) = signed.outcome()?;
     let Signed { receipt, signature, .. } = signed;
-    let (seq, hash) = receipt.outcome.map_err(Refused::from)?;
     Ok(Json(ReceiptView {
         kind: "receipt",
         accepted: true,

@@ -138,6 +138,7 @@ impl<'a> Members<'a> {
                 room: signed.signature.is_some().then(|| room.as_str()),
                 signature: signed.signature.as_deref(),
                 private: signed.private_members(),
+                detail: signed.outcome().err().map(|refused| refused.detail),
                 ..Self::of_receipt(&signed.receipt)
             },
             Verdict::Refused(declined) => {
@@ -189,6 +190,7 @@ mod tests {
 
     use super::*;
     use crate::message::Refused;
+    use crate::rules::{Limit, Refusal};
 
     fn text_of(verdict: Verdict) -> String {
         let answer = Answer { id: Some(json!(7)), cursor: Cursor::default(), time: 9, verdict };
@@ -204,11 +206,22 @@ mod tests {
     }
 
     #[test]
+    fn only_a_refusal_at_a_limit_names_the_limit() {
+        for (refusal, names_it) in [(Refusal::Full, true), (Refusal::AlreadyVoted, false)] {
+            let receipt = Receipt { time: 3, outcome: Err(refusal), bid: None };
+            let signed = Signed { limit: Some(Limit::Voters), ..Signed::bare(receipt) };
+            let room = StreamName::parse("sale").unwrap();
+            let text = text_of(Verdict::Decided { room, signed });
+            assert_eq!(text.contains("the limit of voters in a poll"), names_it, "{text}");
+        }
+    }
+
+    #[test]
     fn a_socket_gets_the_same_bytes_as_a_post() {
         let bid = Some(("1".into(), 5));
         let receipt = Receipt { time: 3, outcome: Ok((4, Default::default())), bid };
         let private = Some(r#"{"amount":5}"#.into());
-        let signed = Signed { receipt, signature: Some("s".into()), private };
+        let signed = Signed { receipt, signature: Some("s".into()), private, limit: None };
         let room = StreamName::parse("sale").unwrap();
         assert!(text_of(Verdict::Decided { room, signed }).ends_with(r#""time":3}"#));
         assert!(text_of(Verdict::Renewed { rights: vec!["bid"] }).contains(r#""rights":["bid"]"#));

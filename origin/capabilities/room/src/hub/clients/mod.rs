@@ -167,6 +167,6 @@ impl Intake {
         };
         self.gate.admit_read(client)?;
         let signed = self.decisions.submit(operation).await?;
-        Ok(signed.receipt.outcome.map(drop).map_err(Refused::from))
+        Ok(signed.outcome().map(drop))
     }
 }

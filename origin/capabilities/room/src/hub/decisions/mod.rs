@@ -17,7 +17,7 @@ use super::polls::Polls;
 use super::{Failure, Node};
 use crate::entry::Hash;
 use crate::message::Refused;
-use crate::rules::{Action, Operation};
+use crate::rules::{Action, Limit, Operation};
 use crate::signature::Signed;
 
 /// An operation's receipt, or why it was not committed.
@@ -70,6 +70,7 @@ impl Decisions {
     /// Has an operation decided, and returns its signed receipt.
     pub(super) async fn submit(&self, operation: Operation) -> Decided {
         let room = operation.room.clone();
+        let limit = Limit::of(&operation.action);
         let mut signed = match Box::pin(self.polls.decide(&operation)).await {
             Some(decided) => decided?,
             None => {
@@ -78,6 +79,7 @@ impl Decisions {
                 lane.push(&room, operation, bytes).await.map_err(Refused::unavailable)??
             }
         };
+        signed.limit = Some(limit);
         // Here, so that the next batch does not wait for it.
         if let Some(committer) = &self.committer {
             committer.sign(&room, &mut signed);

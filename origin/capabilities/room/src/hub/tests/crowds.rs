@@ -239,3 +239,16 @@ async fn a_snapshot_has_the_state_of_its_beginning_while_bids_go_on() {
     frozen(&mut snapshot);
     assert!(snapshot == before && snapshot != world.replica(1).snapshot());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_lot_too_many_is_refused_with_the_limits_name_at_any_node() {
+    let world = with_relays(1).await;
+    spread(1_000, 1.0, async |lot| world.open_lot(ROOM, &lot.to_string()).await).await;
+    for node in [1, RELAY] {
+        let put = Action::PutLot { lot: "more".into(), terms: LotTerms::default() };
+        let signed = world.hub(node).decisions.perform_once(&name(ROOM), None, put).await.unwrap();
+        let refused = signed.outcome().unwrap_err();
+        assert_eq!(refused.reason, "too-many");
+        assert!(refused.detail.starts_with("the limit of plain lots in a room"), "{refused:?}");
+    }
+}
