@@ -4,6 +4,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::OptionFuture;
+
 use super::{Cluster, Inner};
 use crate::control::messages::{Request, Response};
 use crate::id::NodeId;
@@ -37,6 +39,26 @@ impl Cluster {
         Box::pin(self.call(false, payload)).await
     }
 
+    /// Like [`Self::call_origin`], for a call that may be answered twice: if a relay loses its origin
+    /// meanwhile, it asks the next.
+    ///
+    /// # Errors
+    /// There is no answer in time.
+    #[doc(hidden)]
+    pub async fn call_any_origin(&self, payload: Vec<u8>) -> Result<Vec<u8>, String> {
+        let first = self.feeding_origin();
+        match self.call_origin(payload.clone()).await {
+            Err(_) if first.is_some() && self.feeding_origin() != first => {
+                self.call_origin(payload).await
+            }
+            answer => answer,
+        }
+    }
+
+    fn feeding_origin(&self) -> Option<NodeId> {
+        Some(self.inner.upstream()?.connection()?.hello.node)
+    }
+
     /// Calls the leader.
     ///
     /// # Errors
@@ -59,7 +81,14 @@ impl Cluster {
         let response = match self.inner.upstream() {
             Some(upstream) => {
                 let within = if for_leader { LEADER_TIMEOUT * 2 } else { ORIGIN_TIMEOUT };
-                upstream.request(&Request::Call { from, for_leader, payload }, within).await
+                let request = Request::Call { from, for_leader, payload };
+                // A call to a dead origin takes longer to fail than the feed takes to move.
+                let replaced = self.feeding_origin().map(|it| upstream.until_fed_by_another(it));
+                tokio::select! {
+                    biased;
+                    response = upstream.request(&request, within) => response,
+                    Some(()) = OptionFuture::from(replaced) => None,
+                }
             }
             None => Some(self.inner.route_call(from, for_leader, payload).await),
         };

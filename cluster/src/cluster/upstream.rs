@@ -79,6 +79,15 @@ impl Upstream {
         tokio::time::timeout(within, up).await.ok()?.ok()?.clone()
     }
 
+    /// Waits until another origin than `origin` feeds this relay.
+    pub(super) async fn until_fed_by_another(&self, origin: NodeId) {
+        let mut connection = self.connection.subscribe();
+        let is_another =
+            |live: &Option<LiveConnection>| live.as_ref().is_some_and(|it| it.hello.node != origin);
+        // The sender is in `self`.
+        drop(connection.wait_for(is_another).await);
+    }
+
     /// The leadership as last reported by the origin.
     pub(super) fn leadership(&self) -> Leadership {
         self.leadership.lock().clone()

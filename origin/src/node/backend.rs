@@ -59,7 +59,7 @@ impl Backend for NodeBackend {
 
     async fn ask_origin(&self, call: Vec<u8>) -> Result<Vec<u8>, String> {
         let _slot = self.origin_calls.acquire().await;
-        self.cluster.call_origin(call).await
+        self.cluster.call_any_origin(call).await
     }
 
     async fn ask_leader(&self, call: Vec<u8>) -> Result<Vec<u8>, String> {

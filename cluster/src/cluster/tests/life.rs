@@ -1,5 +1,7 @@
 //! A cluster's life cycle: joins, restarts, drains, removals, failures and recovery.
 
+use tokio::runtime::Runtime;
+
 use super::*;
 use crate::cluster::renewal::renew_now;
 use crate::command::Refusal;
@@ -390,17 +392,17 @@ async fn a_leader_can_be_removed_while_it_leads() {
 }
 
 /// Stops a node like SIGKILL, without closing its connections.
-fn kill(runtime: tokio::runtime::Runtime) {
+pub(super) fn kill(runtime: Runtime) {
     runtime.shutdown_background();
 }
 
-#[test]
-fn a_leader_that_is_killed_is_replaced_and_its_streams_can_be_taken() {
+/// The test's runtime, and three origins, each in a runtime of its own.
+pub(super) fn origins_apart() -> (Runtime, Nodes, Vec<Option<Runtime>>) {
     let runtime = || {
         let mut builder = tokio::runtime::Builder::new_multi_thread();
         builder.worker_threads(1).enable_all().build().unwrap()
     };
-    let mut runtimes: Vec<_> = (0..3).map(|_| Some(runtime())).collect();
+    let runtimes: Vec<_> = (0..3).map(|_| Some(runtime())).collect();
     let main = runtime();
     let mut nodes = Nodes { clusters: Vec::new(), folders: Vec::new() };
     for runtime in runtimes.iter().flatten() {
@@ -419,6 +421,12 @@ fn a_leader_that_is_killed_is_replaced_and_its_streams_can_be_taken() {
         nodes.folders.push(folder);
         main.block_on(nodes.wait_for_voters());
     }
+    (main, nodes, runtimes)
+}
+
+#[test]
+fn a_leader_that_is_killed_is_replaced_and_its_streams_can_be_taken() {
+    let (main, nodes, mut runtimes) = origins_apart();
     let leader = main.block_on(nodes.leader());
     let dead = nodes.clusters[leader].node();
     let rest: Vec<Cluster> =

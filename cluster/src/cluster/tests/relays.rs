@@ -1,5 +1,8 @@
 //! Tests of relays that follow origins, with whole clusters in one process.
 
+use std::pin::Pin;
+
+use super::life::{kill, origins_apart};
 use super::*;
 use crate::command::Role;
 use crate::control::holder::Holder;
@@ -264,4 +267,38 @@ async fn a_relay_needs_a_cluster_to_join_and_a_folder_of_its_own() {
     drop(origin);
     let taken = Cluster::open(as_relay(&folder)).await;
     assert!(matches!(taken, Err(OpenError::OriginsFolder)), "{taken:?}");
+}
+
+/// Answers each call with its origin's number.
+struct Number(NodeId);
+
+impl CallHandler for Number {
+    fn answer(&self, _: NodeId, _: Vec<u8>) -> Pin<Box<dyn Future<Output = Vec<u8>> + Send>> {
+        Box::pin(std::future::ready(self.0.0.to_string().into()))
+    }
+}
+
+#[test]
+fn a_call_to_an_origin_that_has_died_ends_with_its_feed_and_may_go_to_the_next() {
+    let (main, origins, mut runtimes) = origins_apart();
+    for origin in &origins.clusters {
+        origin.serve_calls(Arc::new(Number(origin.node())));
+    }
+    main.block_on(async {
+        let relay = Relay::join(&origins.clusters[0]).await;
+        until("an origin feeds it", || relay.fed_by().is_some()).await;
+        let dead = relay.fed_by().unwrap();
+        let at = origins.clusters.iter().position(|origin| origin.node() == dead).unwrap();
+        let link = relay.cluster.inner.upstream().unwrap().connection().unwrap().connection;
+        let runtime = runtimes[at].take().unwrap();
+        tokio::task::spawn_blocking(|| drop(runtime)).await.unwrap();
+        let only_there = async {
+            assert!(relay.cluster.call_origin(Vec::new()).await.is_err());
+            assert_eq!(link.close_reason(), None, "it has not waited for the link's end");
+        };
+        let ((), answer) = tokio::join!(only_there, relay.cluster.call_any_origin(Vec::new()));
+        let answered_by = NodeId(String::from_utf8(answer.unwrap()).unwrap().parse().unwrap());
+        assert_ne!(answered_by, dead);
+    });
+    runtimes.into_iter().flatten().for_each(kill);
 }
