@@ -137,7 +137,7 @@ impl Capability for Observer {
             CallKind::ClusterQuality => self.monitor.quality.answer_relay(call).await,
             CallKind::HistoryStep => history::copies::answer(&self.monitor, call),
             CallKind::PostWebhook => self.webhooks.answer_relay(call),
-            CallKind::PostWebhooks => self.webhooks.answer_relays_batch(call),
+            CallKind::PostWebhooks => self.webhooks.answer_relays_batch(call).await,
             _ => {
                 self.telemetry.answer(call).await;
                 Vec::new()

@@ -1,40 +1,48 @@
-//! Empties one of a relay's queues into its origin, in few calls however many events there are.
+//! Has an origin post one of a relay's queues, in few calls however many events there are. An event
+//! stays at the relay until the receiver has answered it, so the origin's death loses none.
 
 use std::time::Duration;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::delivery::PAUSES;
 
 const BATCH_MAX: usize = 256;
-/// The pause after each call.
-const PAUSE: Duration = Duration::from_millis(500);
+/// The least time from one call to the next.
+const INTERVAL: Duration = Duration::from_millis(500);
+
+/// What an origin has done with a batch.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Posted {
+    /// How many events the receiver has taken or refused for good, from the first on.
+    pub(super) settled: usize,
+    /// Why the next one has failed. Without this, the call had no more time.
+    pub(super) failure: Option<String>,
+}
 
 /// The origin that posts a relay's events to one receiver.
 pub(super) trait Origin {
     /// Those of older releases do not.
     fn takes_batches(&self) -> bool;
 
-    /// Returns how many events the origin has taken, from the first on.
-    async fn offer(&self, events: &[Bytes]) -> anyhow::Result<usize>;
+    async fn post(&self, events: &[Bytes]) -> anyhow::Result<Posted>;
 
     async fn deliver_one(&self, event: Bytes);
+
+    /// Notes that an event is lost.
+    fn give_up(&self, why: &str);
 }
 
-/// Events that no origin took before their queue was closed.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct Lost {
-    pub(super) events: usize,
-    pub(super) why: String,
-}
-
-/// Runs until the queue is closed and empty. Events wait here while the origin is busy or away.
-pub(super) async fn forward(
-    mut queue: mpsc::Receiver<Bytes>,
-    origin: &impl Origin,
-) -> Result<(), Lost> {
+/// Runs until the queue is closed and empty. Events wait here while there is no origin.
+pub(super) async fn forward(mut queue: mpsc::Receiver<Bytes>, origin: &impl Origin) {
     let mut waiting = Vec::new();
-    // Lower while the origin is busy, so that little is sent twice.
-    let mut offer_max = BATCH_MAX;
+    // Lower while the receiver is slow, so that little is sent twice.
+    let mut batch_max = BATCH_MAX;
+    // Of the first event that waits.
+    let mut failures = 0;
     while !waiting.is_empty() || queue.recv_many(&mut waiting, BATCH_MAX).await > 0 {
         if !origin.takes_batches() {
             origin.deliver_one(waiting.remove(0)).await;
@@ -42,25 +50,36 @@ pub(super) async fn forward(
         }
         let missing = BATCH_MAX - waiting.len();
         waiting.extend(std::iter::from_fn(|| queue.try_recv().ok()).take(missing));
-        let offered = waiting.len().min(offer_max);
-        let taken = match origin.offer(&waiting[..offered]).await {
-            Ok(taken) => taken.min(offered),
+        let (sent, next_call) = (waiting.len().min(batch_max), Instant::now() + INTERVAL);
+        let Posted { settled, failure } = match origin.post(&waiting[..sent]).await {
+            Ok(posted) => posted,
             Err(error) if queue.is_closed() => {
-                return Err(Lost {
-                    events: waiting.len() + queue.len(),
-                    why: format!("{error:#}"),
-                });
+                let why = format!("{error:#}");
+                return (0..waiting.len() + queue.len()).for_each(|_| origin.give_up(&why));
             }
             Err(error) => {
                 tracing::debug!(%error, "webhook events wait for an origin");
-                0
+                Posted::default()
             }
         };
-        waiting.drain(..taken);
-        offer_max = if taken == offered { BATCH_MAX.min(2 * offer_max) } else { taken.max(1) };
-        tokio::time::sleep(PAUSE).await;
+        waiting.drain(..settled.min(sent));
+        batch_max = if settled >= sent { BATCH_MAX.min(2 * batch_max) } else { settled.max(1) };
+        if settled > 0 {
+            failures = 0;
+        }
+        if let Some(why) = failure.filter(|_| settled < sent) {
+            failures += 1;
+            match PAUSES.get(failures) {
+                Some(pause) => sleep(Duration::from_secs(*pause)).await,
+                None => {
+                    origin.give_up(&why);
+                    waiting.remove(0);
+                    failures = 0;
+                }
+            }
+        }
+        sleep_until(next_call).await;
     }
-    Ok(())
 }
 
 #[cfg(test)]
@@ -68,7 +87,6 @@ mod tests {
     use std::cell::{Cell, RefCell};
 
     use anyhow::ensure;
-    use tokio::time::{Instant, sleep};
 
     use super::*;
 
@@ -76,11 +94,14 @@ mod tests {
     struct TestOrigin {
         is_older: Cell<bool>,
         is_away: Cell<bool>,
-        /// How many events it takes from a call.
-        takes: Cell<Option<usize>>,
+        /// How many events it posts in a call.
+        posts: Option<usize>,
+        /// The receiver fails at this event.
+        fails_at: Option<Bytes>,
         /// When each call came, and with how many events.
         calls: RefCell<Vec<(Instant, usize)>>,
-        taken: RefCell<Vec<Bytes>>,
+        delivered: RefCell<Vec<Bytes>>,
+        lost: RefCell<Vec<String>>,
     }
 
     impl Origin for TestOrigin {
@@ -88,16 +109,21 @@ mod tests {
             !self.is_older.get()
         }
 
-        async fn offer(&self, events: &[Bytes]) -> anyhow::Result<usize> {
+        async fn post(&self, events: &[Bytes]) -> anyhow::Result<Posted> {
             self.calls.borrow_mut().push((Instant::now(), events.len()));
             ensure!(!self.is_away.get(), "no answer");
-            let taken = events.len().min(self.takes.get().unwrap_or(usize::MAX));
-            self.taken.borrow_mut().extend_from_slice(&events[..taken]);
-            Ok(taken)
+            let failed = events.iter().position(|event| Some(event) == self.fails_at.as_ref());
+            let settled = events.len().min(failed.or(self.posts).unwrap_or(usize::MAX));
+            self.delivered.borrow_mut().extend_from_slice(&events[..settled]);
+            Ok(Posted { settled, failure: failed.map(|_| "it answered 503".into()) })
         }
 
         async fn deliver_one(&self, event: Bytes) {
-            self.taken.borrow_mut().push(event);
+            self.delivered.borrow_mut().push(event);
+        }
+
+        fn give_up(&self, why: &str) {
+            self.lost.borrow_mut().push(why.into());
         }
     }
 
@@ -106,7 +132,7 @@ mod tests {
     }
 
     /// Queues an event each millisecond, and closes the queue after `then`.
-    async fn run(origin: &TestOrigin, count: usize, then: impl Future) -> Result<(), Lost> {
+    async fn run(origin: &TestOrigin, count: usize, then: impl Future) {
         let (sender, queue) = mpsc::channel(count);
         let fill = async move {
             for event in events(count) {
@@ -115,26 +141,38 @@ mod tests {
             }
             then.await;
         };
-        tokio::join!(forward(queue, origin), fill).0
+        tokio::join!(forward(queue, origin), fill);
     }
 
     #[tokio::test(start_paused = true)]
     async fn the_first_event_leaves_at_once_and_a_crowds_in_two_calls_a_second() {
         let (origin, began) = (TestOrigin::default(), Instant::now());
-        run(&origin, 2_000, async {}).await.unwrap();
-        assert_eq!(*origin.taken.borrow(), events(2_000));
+        run(&origin, 2_000, async {}).await;
+        assert_eq!(*origin.delivered.borrow(), events(2_000));
         let calls = origin.calls.borrow();
         assert_eq!((calls[0], calls.len()), ((began, 1), 9));
-        assert!(calls.windows(2).all(|pair| pair[1].0 - pair[0].0 == PAUSE));
+        assert!(calls.windows(2).all(|pair| pair[1].0 - pair[0].0 == INTERVAL));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn events_wait_in_order_while_the_origin_is_busy_and_few_are_sent_twice() {
-        let origin = TestOrigin { takes: Cell::new(Some(3)), ..TestOrigin::default() };
-        run(&origin, 1_000, async {}).await.unwrap();
-        assert_eq!(*origin.taken.borrow(), events(1_000));
+    async fn events_wait_in_order_for_a_slow_receiver_and_few_are_sent_twice() {
+        let origin = TestOrigin { posts: Some(3), ..TestOrigin::default() };
+        run(&origin, 1_000, async {}).await;
+        assert_eq!(*origin.delivered.borrow(), events(1_000));
         let sent: usize = origin.calls.borrow().iter().map(|(_, events)| events).sum();
         assert!(sent < 2_000, "{sent}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_event_that_keeps_failing_is_given_up_after_six_attempts() {
+        let origin = TestOrigin { fails_at: Some("0".into()), ..TestOrigin::default() };
+        let began = Instant::now();
+        run(&origin, 2, async {}).await;
+        let calls = origin.calls.borrow();
+        let seconds: Vec<_> = calls.iter().map(|(at, _)| (*at - began).as_secs()).collect();
+        assert_eq!(seconds, [0, 1, 3, 7, 15, 31, 31]);
+        assert_eq!(*origin.delivered.borrow(), ["1"]);
+        assert_eq!(*origin.lost.borrow(), ["it answered 503"]);
     }
 
     #[tokio::test(start_paused = true)]
@@ -146,15 +184,15 @@ mod tests {
                 origin.is_away.set(false);
                 origin.is_older.set(is_older);
             };
-            run(&origin, 1_000, comes_back).await.unwrap();
-            assert_eq!(*origin.taken.borrow(), events(1_000));
+            run(&origin, 1_000, comes_back).await;
+            assert_eq!(*origin.delivered.borrow(), events(1_000));
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_closed_queue_without_an_origin_says_what_is_lost() {
         let origin = TestOrigin { is_away: Cell::new(true), ..TestOrigin::default() };
-        let lost = Lost { events: 1_000, why: "no answer".into() };
-        assert_eq!(run(&origin, 1_000, async {}).await, Err(lost));
+        run(&origin, 1_000, async {}).await;
+        assert_eq!(*origin.lost.borrow(), ["no answer"; 1_000]);
     }
 }

@@ -19,7 +19,7 @@ use http::header::CONTENT_TYPE;
 use http::{Request, StatusCode};
 use tokio::sync::mpsc;
 
-use super::batches::{self, Lost, Origin};
+use super::batches::{self, Origin, Posted};
 use super::{Webhooks, by_origin};
 use crate::config::Webhook;
 
@@ -27,8 +27,10 @@ use crate::config::Webhook;
 const QUEUES: usize = 8;
 const QUEUE_EVENTS_MAX: usize = 2_048;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// Ends before the call of the relay that waits for it.
+const RELAYED_TIMEOUT: Duration = Duration::from_secs(4);
 /// The pause before each attempt, in seconds.
-const PAUSES: [u64; 6] = [0, 1, 2, 4, 8, 16];
+pub(super) const PAUSES: [u64; 6] = [0, 1, 2, 4, 8, 16];
 /// Answers that refuse the event itself. A 401 or a 404 may be a deployment's passing mistake.
 const FINAL_REFUSALS: [StatusCode; 3] =
     [StatusCode::BAD_REQUEST, StatusCode::GONE, StatusCode::UNPROCESSABLE_ENTITY];
@@ -111,22 +113,24 @@ impl Receiver {
 
     /// Never waits: if the queue is full, the event is dropped.
     pub(super) fn queue(&self, topic: &str, event: Bytes) {
-        if self.queue_of(topic).is_none_or(|queue| queue.try_send(event).is_err()) {
+        let queue = self.queues.get(self.hasher.hash_one(topic) as usize % QUEUES);
+        if queue.is_none_or(|queue| queue.try_send(event).is_err()) {
             self.sender.give_up("dropped", "too many events are waiting for it");
         }
     }
 
-    /// Relays get half of each queue, so that a crowd does not cost an origin its own events.
-    pub(super) fn has_slot_for_relay(&self, topic: &str) -> bool {
-        self.queue_of(topic).is_some_and(|queue| queue.capacity() > QUEUE_EVENTS_MAX / 2)
+    /// Sends a relay's event once. The error is the cause of a failure that may pass.
+    pub(super) async fn post_once(&self, event: Bytes) -> Result<(), String> {
+        match attempt_within(RELAYED_TIMEOUT, self.sender.post(event)).await {
+            Ok(()) => count("delivered"),
+            Err(Failure { why, is_final: true }) => self.refuse(&why),
+            Err(Failure { why, is_final: false }) => return Err(why),
+        }
+        Ok(())
     }
 
     pub(super) fn refuse(&self, why: &str) {
         self.sender.give_up("failed", why);
-    }
-
-    fn queue_of(&self, topic: &str) -> Option<&mpsc::Sender<Bytes>> {
-        self.queues.get(self.hasher.hash_one(topic) as usize % QUEUES)
     }
 }
 
@@ -151,10 +155,7 @@ impl Sender {
             }
             return;
         };
-        let origin = ByOrigin { sender: &self, cluster, id };
-        if let Err(Lost { events, why }) = batches::forward(queue, &origin).await {
-            (0..events).for_each(|_| self.give_up("failed", &why));
-        }
+        batches::forward(queue, &ByOrigin { sender: &self, cluster, id }).await;
     }
 
     async fn deliver(&self, event: Bytes) {
@@ -196,15 +197,40 @@ impl Origin for ByOrigin<'_> {
         is_left_to_origin(self.cluster)
     }
 
-    async fn offer(&self, events: &[Bytes]) -> anyhow::Result<usize> {
-        let taken = by_origin::offer(self.cluster, self.id, events).await?;
-        events.iter().take(taken).for_each(|_| count("delivered"));
-        Ok(taken)
+    async fn post(&self, events: &[Bytes]) -> anyhow::Result<Posted> {
+        by_origin::post_all(self.cluster, self.id, events).await
     }
 
     async fn deliver_one(&self, event: Bytes) {
         self.sender.deliver(event).await;
     }
+
+    fn give_up(&self, why: &str) {
+        self.sender.give_up("failed", why);
+    }
+}
+
+/// Why the receiver has not taken an event.
+struct Failure {
+    why: String,
+    is_final: bool,
+}
+
+async fn attempt_within(
+    timeout: Duration,
+    post: impl Future<Output = anyhow::Result<StatusCode>>,
+) -> Result<(), Failure> {
+    let (why, is_final) = match tokio::time::timeout(timeout, post).await {
+        Ok(Ok(status)) if status.is_success() => return Ok(()),
+        Ok(Ok(status)) => {
+            let is_temporary =
+                [StatusCode::REQUEST_TIMEOUT, StatusCode::TOO_MANY_REQUESTS].contains(&status);
+            (format!("it answered {status}"), !is_temporary && !status.is_server_error())
+        }
+        Ok(Err(error)) => (format!("{error:#}"), false),
+        Err(_) => (format!("no answer within {timeout:?}"), false),
+    };
+    Err(Failure { why, is_final })
 }
 
 /// Posts until the receiver takes the event or refuses it, or the attempts are used up. The error is
@@ -216,18 +242,10 @@ where
     let mut why = String::new();
     for pause in PAUSES {
         tokio::time::sleep(Duration::from_secs(pause)).await;
-        match tokio::time::timeout(REQUEST_TIMEOUT, post()).await {
-            Ok(Ok(status)) if status.is_success() => return Ok(()),
-            Ok(Ok(status)) => {
-                why = format!("it answered {status}");
-                let is_temporary =
-                    [StatusCode::REQUEST_TIMEOUT, StatusCode::TOO_MANY_REQUESTS].contains(&status);
-                if !is_temporary && !status.is_server_error() {
-                    break;
-                }
-            }
-            Ok(Err(error)) => why = format!("{error:#}"),
-            Err(_) => why = format!("no answer within {REQUEST_TIMEOUT:?}"),
+        let Err(failure) = attempt_within(REQUEST_TIMEOUT, post()).await else { return Ok(()) };
+        why = failure.why;
+        if failure.is_final {
+            break;
         }
     }
     Err(why)

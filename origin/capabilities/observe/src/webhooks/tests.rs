@@ -10,6 +10,7 @@ use headwater_live::fallback::FallbackSession;
 use headwater_media::WallTime;
 use serde_json::json;
 
+use super::batches::Posted;
 use crate::tests::service::{Service, broken_service};
 use crate::tests::{Observed, name};
 use crate::{SCHEMA, Webhook};
@@ -201,30 +202,35 @@ async fn with_stored_webhook(url: &str) -> Observed {
 }
 
 /// The answer to a relay's batch of events of one session.
-fn offer_batch(observed: &Observed, id: &str, events: &[&str]) -> String {
+async fn post_batch(observed: &Observed, id: &str, events: &[&str]) -> Option<Posted> {
     let line = |event| json!({ "event": event, "session": { "id": "1" } }).to_string();
     let lines: Vec<_> = events.iter().map(line).collect();
     let call = format!("{id} {}", lines.join("\n"));
-    String::from_utf8(observed.observer.webhooks.answer_relays_batch(call.as_bytes())).unwrap()
+    let answer = observed.observer.answer(CallKind::PostWebhooks, call.as_bytes()).await;
+    serde_json::from_slice(&answer).unwrap()
 }
 
 #[tokio::test]
-async fn an_origin_posts_the_session_events_of_a_relays_batch_in_order() {
+async fn an_origin_answers_for_a_relays_event_once_the_receiver_has() {
     let mut service = Service::start().await;
     let observed = with_stored_webhook(&service.url).await;
-    let events = ["session.started", "lot.closed", "session.ended"];
-    assert_eq!(offer_batch(&observed, "unknown", &events), "null");
-    assert_eq!(offer_batch(&observed, "hook", &events), "3");
-    drain(&observed).await;
-    let posted: Vec<_> = service.take_all().iter().map(|it| it.json()["event"].clone()).collect();
-    assert_eq!(posted, ["session.started", "session.ended"]);
+    assert_eq!(post_batch(&observed, "unknown", &["session.ended"]).await, None);
+    for (status, settled) in [(200, 2), (410, 2), (503, 1)] {
+        service.answer_next_with(status);
+        let posted = post_batch(&observed, "hook", &["lot.closed", "session.ended"]).await.unwrap();
+        assert_eq!((posted.settled, posted.failure.is_some()), (settled, status == 503));
+        let [request] = &service.take_all()[..] else { panic!("expected one event") };
+        assert_eq!(request.json()["event"], "session.ended");
+    }
 }
 
 #[tokio::test]
-async fn relays_fill_only_half_of_an_origins_queue() {
-    let observed = with_stored_webhook(&broken_service().await).await;
-    assert_eq!(offer_batch(&observed, "hook", &["session.started"; 2_000]), "1024");
-    assert_eq!(offer_batch(&observed, "hook", &["session.ended"]), "0");
+async fn an_origin_posts_nothing_of_a_batch_after_an_event_that_failed() {
+    let mut service = Service::start().await;
+    let observed = with_stored_webhook(&service.url).await;
+    service.answer_next_with(500);
+    let posted = post_batch(&observed, "hook", &["session.started", "session.ended"]).await;
+    assert_eq!((posted.unwrap().settled, service.take_all().len()), (0, 1));
 }
 
 #[tokio::test]
