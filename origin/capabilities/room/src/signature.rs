@@ -32,12 +32,14 @@ impl Signed {
         Self { receipt, signature: None, private: None, limit: None }
     }
 
+    pub(crate) fn is_at_limit(&self) -> bool {
+        self.receipt.outcome == Err(Refusal::Full)
+    }
+
     /// The entry's number and hash, or the refusal in words.
     pub(crate) fn outcome(&self) -> Result<(u64, Hash), Refused> {
         self.receipt.outcome.map_err(|refusal| match self.limit {
-            Some(limit) if refusal == Refusal::Full => {
-                Refused::new(refusal.reason(), limit.to_string())
-            }
+            Some(limit) if self.is_at_limit() => Refused::new(refusal.reason(), limit.to_string()),
             _ => refusal.into(),
         })
     }

@@ -23,12 +23,15 @@ use crate::feed::{Effect, Feed, deletion_topic};
 use crate::message::Notice;
 use crate::rules::{Room, Rooms};
 
+/// How long a closed poll's tally is kept at least, so that a repeated vote gets its first answer.
+const CLOSED_TALLY_MS: u64 = 60_000;
+
 pub(crate) struct Host {
     /// Of its last message.
     last: Position,
     pub(crate) log: LogProgress,
     conversation: Conversation,
-    /// Of the open polls that this host counts, by name.
+    /// Of the polls that this host counts, by name.
     pub(crate) tallies: BTreeMap<String, Tally>,
 }
 
@@ -72,7 +75,10 @@ impl Host {
     pub(crate) fn send_states(&mut self, feed: &mut Feed, rooms: &Rooms, name: &str, now: u64) {
         self.tallies.retain(|poll, tally| {
             let counted = rooms.counted_poll(name, poll);
-            counted.is_some_and(|(poll, _)| poll.is_open() && poll.opened_at() == tally.opened_at)
+            let same = counted.filter(|(poll, _)| poll.opened_at() == tally.opened_at);
+            same.is_some_and(|(poll, _)| {
+                poll.is_open() || now < *tally.closed_at.get_or_insert(now) + CLOSED_TALLY_MS
+            })
         });
         let Some(room) = rooms.room(name) else { return };
         let source = Source { rooms, name, room, tallies: &self.tallies };

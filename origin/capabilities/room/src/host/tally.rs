@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::entry::Hash;
 use crate::rules::Refusal;
 
-/// About 100 MB.
+/// About 140 MB.
 pub(crate) const COUNTED_VOTERS_MAX: usize = 5_000_000;
 
 /// A vote, as nodes keep it and pass it on.
@@ -43,15 +43,30 @@ pub(crate) struct Tally {
     pub(crate) votes: Vec<u64>,
     /// Its result is being logged, so it takes no more votes.
     pub(crate) is_closing: bool,
+    /// When the host saw that its poll is closed.
+    pub(super) closed_at: Option<u64>,
     voters: BTreeMap<u64, Mark>,
+    /// The voters, in the order in which they were counted.
+    order: Vec<u64>,
     /// With the `seq` at which the room had these bans.
     banned: (u64, HashSet<u64>),
 }
 
 impl Tally {
     pub(crate) fn new(opened_at: u64, term: u64, choices: usize) -> Self {
-        let (voters, banned) = Default::default();
-        Self { opened_at, term, votes: vec![0; choices], is_closing: false, voters, banned }
+        let (voters, order, banned) = Default::default();
+        let votes = vec![0; choices];
+        Self { opened_at, term, votes, is_closing: false, closed_at: None, voters, order, banned }
+    }
+
+    pub(crate) fn has(&self, ballot: &Ballot) -> bool {
+        self.voters.get(&ballot.voter) == Some(&ballot.mark)
+    }
+
+    /// The ballots that were counted after the first `count`.
+    pub(crate) fn ballots_from(&self, count: usize) -> impl Iterator<Item = Ballot> {
+        let voters = self.order.get(count..).unwrap_or_default().iter();
+        voters.filter_map(|voter| Some(Ballot { voter: *voter, mark: *self.voters.get(voter)? }))
     }
 
     pub(crate) fn follow_bans(&mut self, seq: u64, bans: &BTreeSet<String>) {
@@ -72,6 +87,7 @@ impl Tally {
         }
         *self.votes.get_mut(usize::from(mark.choice)).ok_or(Refusal::NoSuchChoice)? += 1;
         self.voters.insert(voter, mark);
+        self.order.push(voter);
         Ok(())
     }
 }

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::failure::within;
 use super::feeds::{Interest, Watch};
 use super::logs::Trouble;
+use super::polls::copies::Copied;
 use super::polls::{Ballots, PollId};
 use super::{Failure, Node, Query};
 use crate::host::{Ballot, Post};
@@ -72,6 +73,8 @@ pub(crate) enum Call {
     Recount { poll: PollId, term: u64, after: Option<u64> },
     /// To a host. Answered by the receipt of the poll's result, or a refusal.
     CloseCounted(PollId, Operation),
+    /// From an origin to a host. Answered for each poll by further ballots, if it is ready.
+    CopyBallots(Vec<(PollId, Copied)>),
 }
 
 /// Asks `to`, or the origin that feeds this relay.

@@ -3,6 +3,7 @@
 use super::calls::{Call, encode};
 use super::decisions::older;
 use super::feeds::without_waits;
+use super::polls::copies::pages;
 use super::{Failure, Hub};
 
 pub(super) async fn answer(hub: &Hub, call: &[u8]) -> Result<Vec<u8>, Failure> {
@@ -45,6 +46,7 @@ pub(super) async fn answer(hub: &Hub, call: &[u8]) -> Result<Vec<u8>, Failure> {
             encode(polls.ballots.keep(&poll, term, &ballots))
         }
         Call::Recount { poll, term, after } => encode(Ok(polls.ballots.page(&poll, term, after))),
+        Call::CopyBallots(copied) => encode(Ok(pages(polls.counter()?, &copied).await)),
         Call::CloseCounted(poll, closing) => {
             encode(Ok(polls.counter()?.close(poll, closing).await))
         }

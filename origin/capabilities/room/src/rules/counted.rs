@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::poll::PollView;
+use super::room::POLLS_MAX;
 use super::{Action, Operation, Poll, Refusal, Room, RoomEntry};
 
 /// Who counts a poll's votes.
@@ -24,6 +25,14 @@ impl CountedPolls {
     /// `None` unless the poll is a counted one.
     pub(crate) fn get(&self, room: &str, poll: &str) -> Option<Counting> {
         self.0.get(room)?.get(poll).copied()
+    }
+
+    /// The rooms and polls that have had a vote.
+    pub(super) fn begun(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.iter().flat_map(|(room, polls)| {
+            let begun = polls.iter().filter(|(_, counting)| counting.term > 0);
+            begun.map(|(poll, _)| (room.as_str(), poll.as_str()))
+        })
     }
 
     pub(super) fn forget(&mut self, room: &str) {
@@ -95,6 +104,7 @@ impl CountedPolls {
         if has_begun && room.polls.get(name).is_some_and(Poll::is_open) {
             return Err(Refusal::Begun);
         }
+        self.free_slot(room, &operation.room, name)?;
         room.put_poll(name, poll)?;
         let polls = self.0.entry(operation.room.clone()).or_default();
         polls.remove(name);
@@ -105,6 +115,20 @@ impl CountedPolls {
         if polls.is_empty() {
             self.forget(&operation.room);
         }
+        Ok(())
+    }
+
+    /// Drops a full room's oldest poll, but no open, counted one: the log does not have its votes.
+    fn free_slot(&self, room: &mut Room, room_name: &str, new: &str) -> Result<(), Refusal> {
+        if room.polls.len() < POLLS_MAX || room.polls.contains_key(new) {
+            return Ok(());
+        }
+        let may_go = |(name, poll): &(&String, &Poll)| {
+            !poll.is_open() || self.get(room_name, name).is_none()
+        };
+        let oldest = room.polls.iter().filter(may_go).min_by_key(|(_, poll)| poll.opened_at());
+        let oldest = oldest.ok_or(Refusal::Full)?.0.clone();
+        room.polls.remove(&oldest);
         Ok(())
     }
 }

@@ -9,10 +9,12 @@ use super::Action;
 pub(crate) enum Limit {
     #[error("the limit of rooms is reached: delete the rooms of ended events")]
     Rooms,
-    #[error("the limit of plain lots in a room is reached, or for a new room the limit of rooms")]
+    #[error("the limit of plain lots in a room is reached: close some, or use another room")]
     PlainLots,
-    #[error("the limit of bans in a room is reached, or for a new room the limit of rooms")]
+    #[error("the limit of bans in a room is reached: lift some")]
     Bans,
+    #[error("the limit of open, counted polls in a room is reached: close some")]
+    Polls,
     #[error("the limit of voters in a poll is reached")]
     Voters,
     #[error("the limit of registered bidders in a sale is reached")]
@@ -22,12 +24,13 @@ pub(crate) enum Limit {
 }
 
 impl Limit {
-    /// The one that `action` can reach.
+    /// The one that `action` can reach in a room that exists.
     pub(crate) fn of(action: &Action) -> Self {
         match action {
             Action::Bid { .. } => Self::Pairs,
             Action::Vote { .. } => Self::Voters,
             Action::PutLot { .. } => Self::PlainLots,
+            Action::PutPoll { .. } | Action::PutCountedPoll { .. } => Self::Polls,
             Action::Ban { .. } => Self::Bans,
             Action::Sale(action) => action.command().map_or(Self::Rooms, Self::of_command),
             _ => Self::Rooms,

@@ -13,7 +13,7 @@ use crate::entry::Head;
 
 /// Beyond these, the oldest closed lot or the oldest poll is forgotten; the log keeps it.
 pub(super) const LOTS_MAX: usize = 1_000;
-const POLLS_MAX: usize = 100;
+pub(super) const POLLS_MAX: usize = 100;
 const BANS_MAX: usize = 10_000;
 
 /// The state of one room.

@@ -112,6 +112,14 @@ impl Rooms {
         Some((self.room(room)?.polls.get(poll)?, counting))
     }
 
+    /// The room, name and opening time of each open poll that a host has begun to count.
+    pub(crate) fn polls_being_counted(&self) -> impl Iterator<Item = (&str, &str, u64)> {
+        self.counted.begun().filter_map(|(room, name)| {
+            let poll = self.room(room)?.polls.get(name)?;
+            poll.is_open().then(|| (room, name, poll.opened_at()))
+        })
+    }
+
     /// Whether a room has or had a lot of this name outside its sale.
     pub(crate) fn has_plain_lot(&self, room: &str, lot: &str) -> bool {
         self.rooms.get(room).is_some_and(|room| room.lots.contains_key(lot))

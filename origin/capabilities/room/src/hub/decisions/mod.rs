@@ -83,6 +83,9 @@ impl Decisions {
         // Here, so that the next batch does not wait for it.
         if let Some(committer) = &self.committer {
             committer.sign(&room, &mut signed);
+            if signed.is_at_limit() && committer.replica.rooms().room(room.as_str()).is_none() {
+                signed.limit = Some(Limit::Rooms);
+            }
         }
         Ok(signed)
     }

@@ -5,7 +5,7 @@ use super::{Committer, Decided, decide_admitted};
 use crate::hub::calls::{Call, ask};
 use crate::hub::{Failure, Node};
 use crate::message::{Denial, Refused};
-use crate::rules::{Action, Operation, Receipt, Refusal};
+use crate::rules::{Action, Limit, Operation, Receipt, Refusal};
 use crate::signature::Signed;
 
 /// An operation as older origins know it.
@@ -25,11 +25,14 @@ pub(super) fn without_newest_rules(operation: Operation) -> Result<Operation, Re
     }
 }
 
-/// Puts a refusal into words if an older relay could not read its receipt.
+/// Puts a refusal into words if an older relay could not read its receipt, or none could explain it.
 pub(super) fn for_any_relay(decided: Decided) -> Decided {
     let signed = decided?;
     match signed.receipt.outcome {
         Err(refusal @ Refusal::Sale(why)) if why.is_of_newest_rules() => Err(refusal.into()),
+        Err(Refusal::Full) if signed.limit == Some(Limit::Rooms) => {
+            signed.outcome().map(|_| signed)
+        }
         _ => Ok(signed),
     }
 }

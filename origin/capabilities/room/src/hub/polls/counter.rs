@@ -20,7 +20,7 @@ use crate::rules::{Action, Counting, Note, Operation, Refusal};
 const READY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Why no ballot can be counted.
-enum Obstacle {
+pub(super) enum Obstacle {
     Ended(Refusal),
     Failed(Failure),
 }
@@ -47,7 +47,13 @@ pub(crate) struct Counter {
 impl Counter {
     pub(crate) async fn count_all(self: &Arc<Self>, all: Ballots) -> Vec<Count> {
         let count = async |(poll, ballots): &(PollId, Vec<Ballot>)| {
-            self.count(poll, ballots).await.unwrap_or_else(|obstacle| match obstacle {
+            let count = match self.count(poll, ballots).await {
+                Err(Obstacle::Ended(Refusal::Closed)) if !ballots.is_empty() => {
+                    self.look_up_in_result(poll, ballots).await
+                }
+                count => count,
+            };
+            count.unwrap_or_else(|obstacle| match obstacle {
                 Obstacle::Ended(refusal) => Count::Ended(refusal),
                 Obstacle::Failed(failure) => Count::Later(failure.to_string()),
             })
@@ -73,6 +79,21 @@ impl Counter {
             Count::Taken { term: tally.term, outcomes, votes: tally.votes.clone() }
         };
         Ok(self.hosting.with_tally(&room, &poll.poll, count).ok_or(Failure::RoomMoving)?)
+    }
+
+    /// Finds the repeats among ballots for a closed poll, while this node has the result's tally.
+    async fn look_up_in_result(&self, id: &PollId, ballots: &[Ballot]) -> Result<Count, Obstacle> {
+        let room = self.hosting.hosted(&id.room).await.map_err(Failure::Refused)?;
+        let last_term = {
+            let rooms = self.committer.replica.rooms();
+            rooms.counted_poll(id.room.as_str(), &id.poll).map(|(_, counting)| counting.term)
+        };
+        let look_up = |tally: &mut Tally| {
+            let is_logged = tally.opened_at == id.opened_at && Some(tally.term) == last_term;
+            Count::Closed(ballots.iter().map(|ballot| is_logged && tally.has(ballot)).collect())
+        };
+        let count = self.hosting.with_tally(&room, &id.poll, look_up);
+        count.ok_or(Obstacle::Ended(Refusal::Closed))
     }
 
     /// Logs the result of `poll`, for the operation that closes it.
@@ -118,6 +139,10 @@ impl Counter {
         }
     }
 
+    pub(super) fn is_open(&self, poll: &PollId) -> bool {
+        self.standing(poll).is_ok()
+    }
+
     fn standing(&self, id: &PollId) -> Result<Standing, Refusal> {
         let rooms = self.committer.replica.rooms();
         let counted = rooms.counted_poll(id.room.as_str(), &id.poll);
@@ -143,7 +168,7 @@ impl Counter {
     }
 
     /// The poll's room, once this node hosts it and has all ballots.
-    async fn ready(self: &Arc<Self>, poll: &PollId) -> Result<Arc<OpenRoom>, Obstacle> {
+    pub(super) async fn ready(self: &Arc<Self>, poll: &PollId) -> Result<Arc<OpenRoom>, Obstacle> {
         let room = self.hosting.hosted(&poll.room).await.map_err(Failure::Refused)?;
         if self.has_tally(&room, poll)? {
             return Ok(room);
@@ -181,6 +206,10 @@ impl Counter {
         let mut tally = Tally::new(poll.opened_at, next.term, choices);
         if next.term > 1 {
             tally = recount::collect(&*self.node, &self.ballots, poll, tally).await;
+            if tally.votes.iter().all(|votes| *votes == 0) {
+                let PollId { room, poll, .. } = poll;
+                tracing::warn!(%room, poll, "no node has earlier votes of an open poll: it starts from 0");
+            }
         }
         self.hosting.set_tally(room, &poll.poll, tally);
         Ok(())

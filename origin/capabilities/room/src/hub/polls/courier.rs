@@ -18,7 +18,7 @@ pub(super) type Item = (Arc<PollId>, Option<Ballot>);
 /// What has become of an [`Item`].
 #[derive(Clone)]
 pub(super) enum Outcome {
-    /// With the sum for each choice.
+    /// With the sum for each choice, while the poll is open.
     Counted(Arc<[u64]>),
     Refused(Refusal),
     Unknown(Failure),
@@ -63,23 +63,30 @@ impl Courier {
         }
         let outcome = |(group, place): (usize, Option<usize>)| {
             let (of_poll, of_ballots): &(Outcome, Vec<_>) = answers.get(group)?;
-            let refusal = place.and_then(|place| *of_ballots.get(place)?);
-            Some(refusal.map_or_else(|| of_poll.clone(), Outcome::Refused))
+            let own = place.and_then(|place| Option::as_ref(of_ballots.get(place)?));
+            Some(own.unwrap_or(of_poll).clone())
         };
         places.into_iter().map(outcome).collect::<Option<_>>().ok_or(Failure::NoReceipt)
     }
 
-    /// The outcome for the poll's items, and for each ballot its own refusal, if it has one.
+    /// The outcome for the poll's items, and for each ballot its own, if it has one.
     async fn take(
         &self,
         poll: &PollId,
         ballots: &[Ballot],
         count: Count,
-    ) -> (Outcome, Vec<Option<Refusal>>) {
+    ) -> (Outcome, Vec<Option<Outcome>>) {
         let (term, outcomes, votes) = match count {
             Count::Taken { term, outcomes, votes } => (term, outcomes, votes),
             Count::Ended(refusal) => return (Outcome::Refused(refusal), Vec::new()),
             Count::Later(why) => return (Outcome::Unknown(Failure::Peer(why)), Vec::new()),
+            Count::Closed(repeats) => {
+                let accept = |is_repeat: bool| is_repeat.then(|| Outcome::Counted(Arc::default()));
+                return (
+                    Outcome::Refused(Refusal::Closed),
+                    repeats.into_iter().map(accept).collect(),
+                );
+            }
         };
         let counted = ballots.iter().zip(&outcomes).filter(|(_, outcome)| outcome.is_ok());
         let counted: Vec<_> = counted.map(|(ballot, _)| *ballot).collect();
@@ -87,7 +94,7 @@ impl Courier {
             Ok(()) => Outcome::Counted(votes.into()),
             Err(failure) => Outcome::Unknown(failure),
         };
-        (of_poll, outcomes.into_iter().map(Result::err).collect())
+        (of_poll, outcomes.into_iter().map(|outcome| outcome.err().map(Outcome::Refused)).collect())
     }
 
     /// A host also gives its own voters' ballots to another origin, if one is up.

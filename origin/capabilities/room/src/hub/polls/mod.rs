@@ -1,8 +1,9 @@
 //! Counted polls. A node sends its voters' ballots to the room's host, and keeps those that the host
 //! has counted until the poll closes. A new host collects them from all nodes. So each accepted vote
-//! is on two nodes, and none in the log.
+//! is on two nodes at once, soon on every origin, and never in the log.
 
 mod ballot_box;
+pub(super) mod copies;
 mod counter;
 mod courier;
 mod recount;
@@ -35,4 +36,6 @@ pub(crate) enum Count {
     Ended(Refusal),
     /// This origin does not count it at the moment, for this reason.
     Later(String),
+    /// The poll is closed. For each ballot: whether the result has it.
+    Closed(Vec<bool>),
 }

@@ -9,10 +9,10 @@ use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::PollId;
 use super::ballot_box::BallotBox;
 use super::counter::Counter;
 use super::courier::{Courier, Item, Outcome};
+use super::{PollId, copies};
 use crate::host::{Ballot, poll_topic};
 use crate::hub::batcher::{Batcher, ByOrigin, Lane};
 use crate::hub::calls::{Call, ask};
@@ -29,6 +29,7 @@ const BALLOT_BYTES: usize = 16;
 /// How long a ballot is sent again: enough for a new host to be chosen and to collect.
 const PATIENCE: Duration = Duration::from_secs(8);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
+const MOVE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How often a node asks whether the polls whose ballots it keeps have ended.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -37,7 +38,6 @@ const REVIEW_INTERVAL: Duration = Duration::from_secs(10);
 struct Shown {
     #[serde(default)]
     counted: bool,
-    state: String,
     opened_at: u64,
     choices: Vec<String>,
 }
@@ -75,12 +75,12 @@ impl Polls {
     }
 
     pub(crate) async fn run(&self) {
-        let take_over = async {
+        let as_origin = async {
             if let Some(counter) = &self.counter {
-                counter.take_over_polls().await;
+                tokio::join!(counter.take_over_polls(), copies::run(counter));
             }
         };
-        tokio::join!(take_over, self.discard_ended());
+        tokio::join!(as_origin, self.discard_ended());
     }
 
     /// Decides a vote in a counted poll, or the closing of one. `None` leaves the operation to the log,
@@ -88,7 +88,7 @@ impl Polls {
     pub(crate) async fn decide(&self, operation: &Operation) -> Option<Decided> {
         match &operation.action {
             Action::Vote { poll, choice } => {
-                let (poll, choices) = self.open_poll(&operation.room, poll)?;
+                let (poll, choices) = self.counted_poll(&operation.room, poll)?;
                 Some(self.vote(poll, index_of(choice, &choices), operation).await)
             }
             Action::ClosePoll { poll } => {
@@ -96,30 +96,31 @@ impl Polls {
                 if let Err(failure) = counter.committer.catch_up().await {
                     return Some(Err(Refused::unavailable(failure)));
                 }
-                let (poll, _) = self.open_poll(&operation.room, poll)?;
+                let (poll, _) = self.counted_poll(&operation.room, poll)?;
+                if !counter.is_open(&poll) {
+                    return None;
+                }
                 Some(self.close(counter, poll, operation.clone()).await)
             }
             _ => None,
         }
     }
 
-    /// An open, counted poll and its choices. A relay knows those of the rooms that it follows.
-    fn open_poll(&self, room: &str, name: &str) -> Option<(PollId, Vec<String>)> {
+    /// A counted poll and its choices. A relay knows those of the rooms that it follows.
+    fn counted_poll(&self, room: &str, name: &str) -> Option<(PollId, Vec<String>)> {
         let room = StreamName::parse(room).ok()?;
         let (opened_at, choices) = match &self.counter {
             Some(counter) => {
                 let rooms = counter.committer.replica.rooms();
                 let (poll, _) = rooms.counted_poll(room.as_str(), name)?;
-                let choices = || poll.choices().map(str::to_owned).collect();
-                poll.is_open().then(|| (poll.opened_at(), choices()))?
+                (poll.opened_at(), poll.choices().map(str::to_owned).collect())
             }
             None => {
                 let open = self.feeds.rooms.find(&room)?;
                 let state = open.state.lock();
                 let shown: Shown =
                     serde_json::from_str(&state.feed.state_of(&poll_topic(name))?.text).ok()?;
-                (shown.counted && shown.state == "open")
-                    .then_some((shown.opened_at, shown.choices))?
+                shown.counted.then_some((shown.opened_at, shown.choices))?
             }
         };
         Some((PollId { room, poll: name.to_owned(), opened_at }, choices))
@@ -216,7 +217,20 @@ impl Polls {
         };
         let bytes = BALLOT_BYTES + poll.room.as_str().len() + poll.poll.len();
         let sent = self.by_host.to(host, start).push(poll.room.as_str(), item, bytes);
-        sent.await.unwrap_or_else(Outcome::Unknown)
+        tokio::select! {
+            outcome = sent => outcome.unwrap_or_else(Outcome::Unknown),
+            () = self.until_moved(&poll.room, host) => Outcome::Unknown(Failure::RoomMoving),
+        }
+    }
+
+    /// A call to a dead host takes longer to fail than the room takes to move.
+    async fn until_moved(&self, room: &StreamName, host: u64) {
+        loop {
+            tokio::time::sleep(MOVE_CHECK_INTERVAL).await;
+            if self.feeds.hosting.host_of(room) != Some(host) {
+                return;
+            }
+        }
     }
 
     async fn discard_ended(&self) {

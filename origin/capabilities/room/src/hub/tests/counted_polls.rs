@@ -172,3 +172,84 @@ async fn a_poll_can_be_corrected_until_its_first_vote_and_needs_current_origins(
     let refused = older.any_hub().perform(&name(ROOM), "", put()).await.unwrap_err();
     assert_eq!(refused.reason, "too-old");
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_result_is_exact_when_all_nodes_restart_in_turn() {
+    let (world, _) = with_poll().await;
+    spread(100, 0.1, async |voter| vote(&world, NODES[voter as usize % 5], voter, "a", 0).await)
+        .await;
+    for node in NODES.into_iter().rev().chain(NODES) {
+        pass(1.0).await;
+        if node < RELAY { world.restart(node) } else { world.launch(node, &[]) }
+    }
+    assert_eq!(vote(&world, 2, 0, "b", 1).await["reason"], "already-voted");
+    world.perform(ROOM, close()).await;
+    assert_eq!(sums(&world, 2).await, json!([100, 0]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_origin_copies_more_than_a_page_of_ballots_once_the_host_answers_again() {
+    let (world, _listener) = with_poll().await;
+    spread(31_000, 10.0, async |voter| vote(&world, RELAY, voter, "a", 0).await).await;
+    world.shared.lock().silent.insert(1);
+    world.restart(3);
+    pass(2.0).await;
+    world.shared.lock().silent.clear();
+    pass(0.6).await;
+    world.shared.lock().host = Some(3);
+    [RELAY, 1].into_iter().for_each(|node| world.kill(node));
+    world.restart(2);
+    pass(1.0).await;
+    assert_eq!(sums(&world, 3).await, json!([31_000, 0]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repeat_is_accepted_for_a_minute_after_the_poll_has_closed() {
+    let (world, _listener) = with_poll().await;
+    vote(&world, RELAY, 1, "a", 0).await;
+    world.perform(ROOM, close()).await;
+    pass(50.0).await;
+    for node in NODES {
+        assert_eq!(vote(&world, node, 1, "a", 0).await["accepted"], true);
+        assert_eq!(vote(&world, node, 1, "b", 1).await["reason"], "closed");
+    }
+    pass(11.0).await;
+    world.open_lot(ROOM, "1").await;
+    pass(1.0).await;
+    assert_eq!(vote(&world, RELAY, 1, "a", 0).await["reason"], "closed");
+    assert_eq!(sums(&world, 2).await, json!([1, 0]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_vote_does_not_wait_for_a_call_to_a_host_that_was_replaced() {
+    let (world, _listener) = with_poll().await;
+    world.shared.lock().call_delay = 60.0;
+    let replace_host = async {
+        pass(0.2).await;
+        let mut shared = world.shared.lock();
+        (shared.host, shared.call_delay) = (Some(3), 0.0);
+    };
+    let began = Instant::now();
+    let (receipt, ()) = tokio::join!(vote(&world, RELAY, 1, "a", 0), replace_host);
+    assert_eq!(receipt["accepted"], true);
+    assert!(began.elapsed() < Duration::from_secs(1), "in virtual time");
+}
+
+#[tokio::test(start_paused = true)]
+async fn newer_polls_displace_no_open_counted_poll() {
+    let (world, _listener) = with_poll().await;
+    vote(&world, RELAY, 1, "a", 0).await;
+    let (question, choices) = (|| "?".into(), || vec!["Home".into(), "Away".into()]);
+    for poll in (0..150).map(|number| format!("logged-{number}")) {
+        world
+            .perform(ROOM, Action::PutPoll { poll, question: question(), choices: choices() })
+            .await;
+    }
+    for number in 1..=100 {
+        let poll = format!("other-{number}");
+        let put = Action::PutCountedPoll { poll, question: question(), choices: choices() };
+        assert_eq!(refusal(&world, put).await, (number == 100).then_some(Refusal::Full));
+    }
+    world.perform(ROOM, close()).await;
+    assert_eq!(sums(&world, 2).await, json!([1, 0]));
+}
