@@ -1,5 +1,5 @@
 # From the repository's root: docker build -f deploy/Dockerfile -t headwater .
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 # hadolint ignore=DL3008
 RUN apt-get update && apt-get install -y --no-install-recommends cmake nasm && rm -rf /var/lib/apt/lists/*
 WORKDIR /source

@@ -140,11 +140,11 @@ mod tests {
         }
         for bad in ["", "a b", "ä", "a/b", "a\n", &"a".repeat(65)] {
             assert!(Region::parse(bad).is_err(), "{bad}");
-            let wire = postcard::to_stdvec(bad).unwrap();
+            let wire = postcard::to_vec(bad).unwrap();
             assert!(postcard::from_bytes::<Region>(&wire).is_err(), "{bad}");
         }
         let name = NodeName::parse("origin-1").unwrap();
-        let wire = postcard::to_stdvec(&name).unwrap();
+        let wire = postcard::to_vec(&name).unwrap();
         assert_eq!(postcard::from_bytes::<NodeName>(&wire).unwrap(), name);
     }
 }

@@ -98,7 +98,6 @@ struct LoadArgs {
 }
 
 /// Runs the program. Exit codes: 0, 1 for errors and missed limits, 2 for bad usage.
-#[must_use]
 pub fn main() -> ExitCode {
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("warn"));
     tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).init();

@@ -117,7 +117,7 @@ impl DownTrack {
         if self.keyframes_only && self.last_keyframe.is_some_and(is_soon) {
             return true;
         }
-        self.last_keyframe = Some(micros).filter(|_| self.keyframes_only);
+        self.last_keyframe = self.keyframes_only.then_some(micros);
         false
     }
 

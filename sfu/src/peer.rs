@@ -296,7 +296,7 @@ impl Peer {
             self.last_heard = now.instant;
         }
         if self.consent.is_response(remote, data) {
-            let confirmed_at = Some(now.instant).filter(|_| !self.is_viewer());
+            let confirmed_at = (!self.is_viewer()).then_some(now.instant);
             (self.path, self.confirmed_at, self.last_heard) =
                 (Some(remote), confirmed_at, now.instant);
             self.pump(now, out);

@@ -81,7 +81,7 @@ const HOME_EXCESS_DIVISOR: usize = 4;
 /// Increments `counter` unless it has reached `limit`.
 fn try_increment(counter: &AtomicUsize, limit: usize) -> bool {
     let up = |count: usize| (count < limit).then_some(count + 1);
-    counter.fetch_update(Ordering::Relaxed, Ordering::Relaxed, up).is_ok()
+    counter.try_update(Ordering::Relaxed, Ordering::Relaxed, up).is_ok()
 }
 
 impl Shared {

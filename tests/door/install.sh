@@ -34,7 +34,7 @@ need_crate() {
 
 need_nextest() {
   command -v cargo-nextest >/dev/null && return 0
-  need_crate cargo-nextest@0.9.143
+  need_crate cargo-nextest@0.9.155
 }
 
 # conda-forge has a build of cargo-deny; compiling it takes several minutes.
@@ -110,9 +110,17 @@ need_npm() {
     cp "$folder/package-lock.json" "$folder/node_modules/.of-lock"
 }
 
+# Debian's own is too old, so it is not installed here.
+need_node() {
+  local lowest=26 found
+  found=$(node --version 2>/dev/null)
+  [[ $found =~ ^v([0-9]+) ]] && ((BASH_REMATCH[1] >= lowest)) && return 0
+  echo "the tests need Node.js $lowest or later, and found ${found:-none}: install it from https://nodejs.org"
+  return 1
+}
+
 setup() {
-  need_apt cc=build-essential cmake=cmake nasm=nasm node=nodejs npm=npm &&
-    need_npm origin/web
+  need_node && need_apt cc=build-essential cmake=cmake nasm=nasm && need_npm origin/web
 }
 
 need_encoders() {

@@ -15,7 +15,7 @@ run_long_api() {
 }
 
 need_semver_checks() {
-  command -v cargo-semver-checks >/dev/null || need_crate cargo-semver-checks@0.51.0
+  command -v cargo-semver-checks >/dev/null || need_crate cargo-semver-checks@0.52.0
 }
 
 # describe_api FOLDER: writes a JSON file for each published crate of the workspace in the current folder.

@@ -127,10 +127,7 @@ pub fn binary() -> anyhow::Result<PathBuf> {
     if let Some(named) = std::env::var_os("E2E_HEADWATER") {
         return Ok(named.into());
     }
-    let test = std::env::current_exe()?;
-    let folder =
-        test.ancestors().nth(2).context("the test binary is not in target/PROFILE/deps")?;
-    let binary = folder.join("headwater");
+    let binary = crate::program::profile_folder()?.join("headwater");
     if !binary.exists() {
         bail!("{} is not built: cargo build --package headwater", binary.display());
     }

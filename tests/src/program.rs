@@ -2,11 +2,19 @@
 
 use std::ffi::OsStr;
 use std::fs::File;
+use std::path::PathBuf;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use tokio::process::{Child, Command};
+
+/// The folder with the programs that were built with this test, such as `target/debug`.
+pub(crate) fn profile_folder() -> anyhow::Result<PathBuf> {
+    let test = std::env::current_exe()?;
+    let folder = test.ancestors().find(|folder| folder.join(".cargo-lock").exists());
+    Ok(folder.context("the test binary is not below target/PROFILE")?.to_owned())
+}
 
 /// Path of the static ffmpeg that `tests/run` installs. Unlike Debian's, it supports Enhanced RTMP,
 /// WHIP, and VP9 and AV1 over RTP.
@@ -14,10 +22,7 @@ use tokio::process::{Child, Command};
 /// # Errors
 /// It is not installed.
 pub fn static_ffmpeg() -> anyhow::Result<String> {
-    let test = std::env::current_exe()?;
-    let target =
-        test.ancestors().nth(3).context("the test binary is not in target/PROFILE/deps")?;
-    let ffmpeg = target.join("tools/ffmpeg");
+    let ffmpeg = profile_folder()?.with_file_name("tools").join("ffmpeg");
     if !ffmpeg.exists() {
         bail!("{} is missing: `tests/run unit` installs it", ffmpeg.display());
     }

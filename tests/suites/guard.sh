@@ -18,7 +18,7 @@ run_guard() {
 # instructions_of_run PATH TIMES: prints the instruction count of a run without its setup; fails if there is none.
 instructions_of_run() {
   local output binary=$CARGO_TARGET_DIR/debug/instructions
-  if output=$(valgrind --tool=callgrind --callgrind-out-file=/dev/null --toggle-collect='instructions::counted' \
+  if output=$(valgrind --tool=callgrind --callgrind-out-file=/dev/null --toggle-collect='instructions::counted::<*' \
     "$binary" "$1" "$2" 2>&1); then
     sed -nE 's/.*Collected : ([0-9]+).*/\1/p' <<<"$output" | grep . && return
   fi

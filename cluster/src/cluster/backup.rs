@@ -67,7 +67,7 @@ impl Heritage {
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         // Encoding into memory does not fail.
-        postcard::to_stdvec(self).unwrap_or_default()
+        postcard::to_vec(self).unwrap_or_default()
     }
 
     /// Reads what [`Self::encode`] wrote.

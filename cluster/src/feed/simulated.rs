@@ -67,7 +67,7 @@ impl FeedSender {
             match self.source.log.next(self.after, COMMAND_VERSION) {
                 Next::Entries { to, entries } => {
                     let after = std::mem::replace(&mut self.after, to.index);
-                    return postcard::to_stdvec(&Message::Entries { after, to, entries }).ok();
+                    return postcard::to_vec(&Message::Entries { after, to, entries }).ok();
                 }
                 Next::Snapshot => return None,
                 Next::Wait => await_news(&mut self.newest).await.ok()?,

@@ -86,9 +86,11 @@ pub(crate) enum Message {
     Leadership(Leadership),
 }
 
+type EncodeError = postcard::SerializerError<!, !>;
+
 /// Encodes an entry; `None` is an entry without a command.
-pub(crate) fn encode_entry(command: Option<&Command>) -> Result<Bytes, postcard::Error> {
-    Ok(postcard::to_stdvec(&command)?.into())
+pub(crate) fn encode_entry(command: Option<&Command>) -> Result<Bytes, EncodeError> {
+    Ok(postcard::to_vec(&command)?.into())
 }
 
 /// Decodes the output of [`encode_entry`].

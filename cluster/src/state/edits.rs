@@ -45,7 +45,7 @@ impl Edit {
 
     pub(crate) fn command(edits: &[Self]) -> Command {
         // Encoding into memory does not fail, and an empty policy would be refused.
-        let policy = postcard::to_stdvec(edits).unwrap_or_default().into();
+        let policy = postcard::to_vec(edits).unwrap_or_default().into();
         Command::PutPolicy { glob: EDITS.to_owned(), policy, expects: None }
     }
 

@@ -61,7 +61,7 @@ impl Directory {
             config: &self.config,
             streams: self.streams.iter().map(|(name, record)| (name, &**record)).collect(),
         };
-        postcard::to_stdvec(&stored).map_err(|e| SnapshotError::Damaged(e.to_string()))
+        postcard::to_vec(&stored).map_err(|e| SnapshotError::Damaged(e.to_string()))
     }
 }
 
@@ -71,7 +71,7 @@ impl State {
     /// # Errors
     /// The bytes are corrupt or from a newer version.
     pub fn decode(bytes: &[u8]) -> Result<Self, SnapshotError> {
-        let damaged = |e: postcard::Error| SnapshotError::Damaged(e.to_string());
+        let damaged = |e: postcard::DeserializerError<_, _>| SnapshotError::Damaged(e.to_string());
         let (version, rest) = postcard::take_from_bytes::<u16>(bytes).map_err(damaged)?;
         if version != SNAPSHOT_VERSION {
             return Err(SnapshotError::Version(version));

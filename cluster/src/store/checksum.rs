@@ -40,7 +40,7 @@ pub(super) fn unseal(key: u64, record: &[u8]) -> Option<&[u8]> {
 
 /// Builds the record of `value` for `key`.
 pub(super) fn seal_value(key: u64, value: &impl Serialize) -> std::io::Result<Vec<u8>> {
-    let bytes = postcard::to_stdvec(value).map_err(std::io::Error::other)?;
+    let bytes = postcard::to_vec(value).map_err(std::io::Error::other)?;
     Ok(seal(key, &bytes))
 }
 

@@ -88,7 +88,7 @@ pub(super) fn open(
     thread::Builder::new()
         .name("raft-log".into())
         .spawn(move || {
-            let marker = Some(marker).filter(|_| !has_marker);
+            let marker = (!has_marker).then_some(marker);
             Writer { database, failed: None, deferred_commit: None, warned: None, marker }
                 .run(writes);
         })
@@ -119,7 +119,7 @@ fn open_log(file: &Path, disk_space: &Arc<DiskSpace>) -> Result<(Database, Recov
         other => StoreError::Corrupted { file: file.to_owned(), what: other.to_string() },
     };
     let opened = File::options().read(true).write(true).create(true).truncate(false).open(file);
-    let backend = opened.map_err(DatabaseError::from).and_then(FileBackend::new);
+    let backend = opened.map_err(DatabaseError::from).map(FileBackend::new);
     let database = backend.and_then(|backend| {
         Database::builder()
             .set_cache_size(CACHE_BYTES)
@@ -289,9 +289,9 @@ impl Writer {
                             log.insert(index, record.as_slice())?;
                         }
                     }
-                    Write::TruncateFrom(from) => log.retain_in::<u64, _>(from.., |_, _| false)?,
+                    Write::TruncateFrom(from) => log.retain_in(from.., |_, _| false)?,
                     Write::PurgeTo(to, record) => {
-                        log.retain_in::<u64, _>(..=to, |_, _| false)?;
+                        log.retain_in(..=to, |_, _| false)?;
                         meta.insert(MetaKey::Purged.record_key(), record.as_slice())?;
                     }
                 }

@@ -66,43 +66,43 @@ pub(super) struct RetryingFile {
     pub(super) disk_space: std::sync::Arc<DiskSpace>,
 }
 
-type Locked<T> = Result<T, BackendError>;
+type Outcome<T> = Result<T, BackendError>;
 
 impl StorageBackend for RetryingFile {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Outcome<u64> {
         self.file.len()
     }
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Outcome<()> {
         self.file.read(offset, out)
     }
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.disk_space.write(|| self.file.set_len(len))
+    fn set_len(&self, len: u64) -> Outcome<()> {
+        Ok(self.disk_space.write(|| Ok(self.file.set_len(len)?))?)
     }
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Outcome<()> {
         self.file.sync_data()
     }
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.disk_space.write(|| self.file.write(offset, data))
+    fn write(&self, offset: u64, data: &[u8]) -> Outcome<()> {
+        Ok(self.disk_space.write(|| Ok(self.file.write(offset, data)?))?)
     }
-    fn close(&self) -> io::Result<()> {
+    fn close(&self) -> Outcome<()> {
         self.file.close()
     }
-    fn try_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Locked<bool> {
+    fn try_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Outcome<bool> {
         self.file.try_lock_range(start, end)
     }
-    fn try_lock_shared_range(&self, start: Bound<u64>, end: Bound<u64>) -> Locked<bool> {
+    fn try_lock_shared_range(&self, start: Bound<u64>, end: Bound<u64>) -> Outcome<bool> {
         self.file.try_lock_shared_range(start, end)
     }
-    fn lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Locked<()> {
+    fn lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Outcome<()> {
         self.file.lock_range(start, end)
     }
-    fn lock_shared_range(&self, start: Bound<u64>, end: Bound<u64>) -> Locked<()> {
+    fn lock_shared_range(&self, start: Bound<u64>, end: Bound<u64>) -> Outcome<()> {
         self.file.lock_shared_range(start, end)
     }
-    fn unlock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Locked<()> {
+    fn unlock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Outcome<()> {
         self.file.unlock_range(start, end)
     }
-    fn query_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Locked<bool> {
+    fn query_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Outcome<bool> {
         self.file.query_lock_range(start, end)
     }
 }

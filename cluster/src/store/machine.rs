@@ -95,7 +95,7 @@ fn with_record(
     meta: SnapshotMeta,
     append: impl FnOnce(&mut Vec<u8>),
 ) -> io::Result<(Snapshot, Bytes)> {
-    let (encoded_meta, mut data_start) = (postcard::to_stdvec(&meta).map_err(io::Error::other)?, 0);
+    let (encoded_meta, mut data_start) = (postcard::to_vec(&meta).map_err(io::Error::other)?, 0);
     let record = Bytes::from(seal_appended(SNAPSHOT_KEY, |record| {
         record.extend(encoded_meta);
         data_start = record.len();

@@ -79,7 +79,7 @@ fn origins(view: &View) -> BTreeMap<NodeId, String> {
 /// Replaces the file. A failure is only logged.
 pub(crate) fn save(path: &Path, at: Position, view: &View) {
     let text = |error: &dyn std::fmt::Display| error.to_string();
-    let written = postcard::to_stdvec(&at).map_err(|error| text(&error)).and_then(|mut bytes| {
+    let written = postcard::to_vec(&at).map_err(|error| text(&error)).and_then(|mut bytes| {
         bytes.extend(view.directory().encode().map_err(|error| text(&error))?);
         replace(path, &seal(KEY, &bytes)).map_err(|error| text(&error))
     });

@@ -76,7 +76,7 @@ pub(crate) async fn write<T: Serialize>(
     max: usize,
 ) -> Result<(), WireError> {
     let mut bytes = vec![0; 4];
-    bytes = postcard::to_extend(message, bytes).map_err(|_| WireError::Write("encoding"))?;
+    postcard::to_extend(message, &mut bytes).map_err(|_| WireError::Write("encoding"))?;
     let length = bytes.len().saturating_sub(4);
     if length > max {
         return Err(WireError::TooLong { length, max });

@@ -85,7 +85,8 @@ impl BatchSocket {
     pub(crate) fn read(&self, mut take: impl FnMut(&RecvMeta, &[u8])) -> bool {
         BUFFER.with_borrow_mut(|buffer| {
             let mut metas = [RecvMeta::default(); MESSAGES];
-            let mut slices = buffer.chunks_exact_mut(MESSAGE_BYTES).map(IoSliceMut::new);
+            let (messages, _) = buffer.as_chunks_mut::<MESSAGE_BYTES>();
+            let mut slices = messages.iter_mut().map(|message| IoSliceMut::new(message));
             let mut slices: [IoSliceMut<'_>; MESSAGES] =
                 std::array::from_fn(|_| slices.next().unwrap_or_else(|| IoSliceMut::new(&mut [])));
             let read = self.socket.try_io(Interest::READABLE, || {

@@ -251,9 +251,9 @@ impl Video {
     /// Random samples without bytes below 16: grey noise.
     fn samples(&mut self) -> [u8; PCM_BYTES] {
         let mut samples = [0; PCM_BYTES];
-        for chunk in samples.chunks_exact_mut(8) {
+        for chunk in samples.as_chunks_mut().0 {
             let noise = self.next_random() & 0x3f3f_3f3f_3f3f_3f3f | 0x4040_4040_4040_4040;
-            chunk.copy_from_slice(&noise.to_le_bytes());
+            *chunk = noise.to_le_bytes();
         }
         samples
     }

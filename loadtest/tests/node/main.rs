@@ -5,15 +5,14 @@
 mod end_to_end;
 mod hls;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The node's program: `E2E_HEADWATER`, or the one built beside this test.
 fn program() -> PathBuf {
     if let Some(named) = std::env::var_os("E2E_HEADWATER") {
         return named.into();
     }
-    let test = std::env::current_exe().unwrap();
-    let binary = test.ancestors().nth(2).unwrap().join("headwater");
+    let binary = Path::new(env!("CARGO_BIN_EXE_headwater-loadtest")).with_file_name("headwater");
     assert!(binary.exists(), "not built: cargo build --package headwater");
     binary
 }

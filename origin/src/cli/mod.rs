@@ -186,7 +186,6 @@ impl FindArgs {
 }
 
 /// Runs the program.
-#[must_use]
 pub fn main() -> ExitCode {
     // clap prints usage errors itself and exits with 2.
     let cli = Cli::parse();

@@ -72,7 +72,6 @@ impl<B: RequestBody> Drop for Discarding<B> {
 
 #[cfg(test)]
 mod tests {
-    use std::convert::Infallible;
 
     use http_body_util::StreamBody;
     use tokio::sync::mpsc;
@@ -82,7 +81,7 @@ mod tests {
 
     /// Drops a request unread. Returns whether its body is still open after `bytes` and `wait`.
     async fn stays_open(version: Version, bytes: usize, wait: Duration) -> bool {
-        let (client, mut frames) = mpsc::channel::<Result<_, Infallible>>(1);
+        let (client, mut frames) = mpsc::channel::<Result<_, !>>(1);
         client.send(Ok(Frame::data(Bytes::from(vec![0; bytes])))).await.unwrap();
         let frames = futures_util::stream::poll_fn(move |context| frames.poll_recv(context));
         let request = Request::post("/").version(version).body(StreamBody::new(frames));

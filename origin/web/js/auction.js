@@ -98,7 +98,7 @@ function showLot() {
     closed: 'Closed',
     open: isMine ? 'Yours is the highest bid' : `Bid ${money(lot.minimum, lot.currency)}`,
   };
-  setText('#bid', mayBid ? labels[/** @type {keyof labels} */ (lot.state)] : 'Bidding needs a token');
+  setText('#bid', mayBid ? labels[/** @type {keyof typeof labels} */ (lot.state)] : 'Bidding needs a token');
   // Not `disabled`, which would take the keyboard's focus away.
   button.ariaDisabled = String(!mayBid || lot.state !== 'open' || isMine || isSending);
   const shown = bids

@@ -1,7 +1,6 @@
 //! The parent's end: answers one child and runs the tasks that send its streams.
 
 use std::collections::HashMap;
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
@@ -49,7 +48,7 @@ enum Finished {
 pub(super) async fn run(
     context: Context,
     commands: mpsc::Receiver<ServeCommand>,
-) -> Result<Infallible, HopError> {
+) -> Result<!, HopError> {
     let (send, receive) = context.connection.accept_bi().await?;
     let (control, writer) = ControlWriter::new(send);
     let options = ParentOptions {
@@ -92,7 +91,7 @@ impl Server {
         mut self,
         mut reader: ControlReader,
         mut commands: mpsc::Receiver<ServeCommand>,
-    ) -> Result<Infallible, HopError> {
+    ) -> Result<!, HopError> {
         let _stop_all = self.all.clone().drop_guard();
         let mut announced = self.context.source.announced();
         loop {

@@ -1,7 +1,6 @@
 //! The child's end: subscribes to streams of one parent and runs the tasks that read their groups.
 
 use std::collections::HashMap;
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use headwater_media::{Broadcast, GroupSeq, StreamName, TrackName};
@@ -64,7 +63,7 @@ pub(super) async fn run(
     context: Context,
     mut commands: mpsc::Receiver<Command>,
     unsubscribes: Arc<PendingUnsubscribes>,
-) -> Result<Infallible, HopError> {
+) -> Result<!, HopError> {
     let Some(first) = commands.recv().await else {
         // No handle is left that could send commands: this end only serves.
         return Err(context.connection.closed().await.into());
@@ -125,7 +124,7 @@ impl Subscriber {
         mut commands: mpsc::Receiver<Command>,
         first: Command,
         mut requested: mpsc::Receiver<(u64, u64)>,
-    ) -> Result<Infallible, HopError> {
+    ) -> Result<!, HopError> {
         let mut groups = JoinSet::new();
         // That of the message just handled, until its event is drained.
         let mut trailer = Trailer::default();

@@ -67,7 +67,8 @@ impl Link {
         }
         self.busy_until = self.busy_until.max(now) + bytes as f64 * 8.0 / self.kbps;
         let leaves = if self.is_policer { now } else { self.busy_until };
-        Some(leaves + ONE_WAY_MS + self.random() * self.jitter_ms).filter(|_| !is_lost)
+        let arrives = leaves + ONE_WAY_MS + self.random() * self.jitter_ms;
+        (!is_lost).then_some(arrives)
     }
 }
 

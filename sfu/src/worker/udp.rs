@@ -84,7 +84,7 @@ impl UdpSender {
         if let Some(since) = self.gso_failed_at.get() {
             let backing_off = since.elapsed() < GSO_RETRY_AFTER;
             send_queue.set_segments_max(if backing_off { 1 } else { self.segments_max() });
-            self.gso_failed_at.set(Some(since).filter(|_| backing_off));
+            self.gso_failed_at.set(backing_off.then_some(since));
         }
         while send_queue.queued_bytes() > QUEUED_BYTES_MAX
             && let Some(oldest) = send_queue.pop_udp()

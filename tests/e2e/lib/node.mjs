@@ -125,7 +125,7 @@ export async function startNode(
     if (!program.alive) throw new Error(`the node exited at startup: ${program.ended}`);
   } catch (error) {
     await node.stop();
-    throw new Error(`${error.message}\n${program.log()}`);
+    throw new Error(`${error.message}\n${program.log()}`, { cause: error });
   }
   return node;
 }

@@ -55,7 +55,7 @@ export function openPage(network) {
     getComputedStyle: () => ({}),
     matchMedia: () => ({ matches: false }),
   };
-  // Newer releases of Node.js have a `navigator` without a setter.
+  // Node.js has a `navigator` without a setter.
   for (const [name, value] of Object.entries(globals)) {
     Object.defineProperty(globalThis, name, { value, configurable: true, writable: true });
   }

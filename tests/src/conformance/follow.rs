@@ -447,7 +447,7 @@ const NAL_LENGTH_BYTES: usize = 4;
 /// The first H.264 SPS, which holds the resolution (ISO 14496-15 §5.3.3.1); `None` for other
 /// codecs.
 fn first_parameter_set(init: &Init) -> Option<&[u8]> {
-    let record = Some(&init.record).filter(|_| init.record_type == *b"avcC")?;
+    let record = (init.record_type == *b"avcC").then_some(&init.record)?;
     let length = usize::from(u16::from_be_bytes([*record.get(6)?, *record.get(7)?]));
     record.get(8..8 + length)
 }

@@ -147,7 +147,7 @@ async fn a_forged_node_id_is_refused_in_hello_vote_and_command() {
     };
     for request in [RaftRequest::Vote(campaign.into()), RaftRequest::Append(append)] {
         let connection = rogue.send_hello(&nodes, Alpn::Raft).await;
-        let bytes = framed(&postcard::to_stdvec(&request).unwrap());
+        let bytes = framed(&postcard::to_vec(&request).unwrap());
         assert_eq!(send_raw(&connection, &bytes).await, Some(Refusal::ForgedNodeId));
     }
     // In a command: it claims for node 1.
@@ -166,7 +166,7 @@ async fn a_forged_node_id_is_refused_in_hello_vote_and_command() {
     };
     let connection = rogue.send_hello(&nodes, Alpn::Control).await;
     let propose = Request::Propose(Command::Claim(claim));
-    let bytes = framed(&postcard::to_stdvec(&propose).unwrap());
+    let bytes = framed(&postcard::to_vec(&propose).unwrap());
     assert_eq!(send_raw(&connection, &bytes).await, Some(Refusal::ForgedNodeId));
     assert_eq!(nodes.refused(0, Refusal::ForgedNodeId), 4);
     assert_eq!(nodes.clusters[0].status().term, term);
@@ -186,7 +186,7 @@ async fn a_relay_may_not_speak_raft_nor_change_the_directory() {
         Request::Suspect(vec![(NodeId(1), Incarnation(1))]),
     ] {
         let connection = relay.send_hello(&nodes, Alpn::Control).await;
-        let bytes = framed(&postcard::to_stdvec(&request).unwrap());
+        let bytes = framed(&postcard::to_vec(&request).unwrap());
         assert_eq!(send_raw(&connection, &bytes).await, Some(Refusal::NotAnOrigin));
     }
     assert_eq!(nodes.refused(0, Refusal::NotAnOrigin), 3);
@@ -204,7 +204,7 @@ async fn replayed_requests_do_no_harm() {
         expires: nodes.clusters[0].inner.wall_time().plus_ms(60_000),
         now: nodes.clusters[0].inner.wall_time(),
     };
-    let bytes = framed(&postcard::to_stdvec(&Request::Propose(token)).unwrap());
+    let bytes = framed(&postcard::to_vec(&Request::Propose(token)).unwrap());
     for _ in 0..3 {
         let (mut send, mut receive) = connection.open_bi().await.unwrap();
         send.write_all(&bytes).await.unwrap();
@@ -221,7 +221,7 @@ async fn replayed_requests_do_no_harm() {
         leader_commit: None,
     };
     let connection = rogue.send_hello(&nodes, Alpn::Raft).await;
-    let bytes = framed(&postcard::to_stdvec(&RaftRequest::Append(append)).unwrap());
+    let bytes = framed(&postcard::to_vec(&RaftRequest::Append(append)).unwrap());
     for _ in 0..3 {
         let (mut send, mut receive) = connection.open_bi().await.unwrap();
         send.write_all(&bytes).await.unwrap();
@@ -312,7 +312,7 @@ async fn a_malformed_join_request_is_refused() {
         role: Role::Origin,
         request: vec![],
     };
-    let mut bytes = postcard::to_stdvec(&request).unwrap();
+    let mut bytes = postcard::to_vec(&request).unwrap();
     bytes.extend_from_slice(b"fields that a later version appends");
     send.write_all(&framed(&bytes)).await.unwrap();
     send.finish().unwrap();
@@ -328,7 +328,7 @@ async fn a_version_mismatch_names_both_versions() {
     let rogue = Rogue::of(&nodes, 9, Role::Origin);
     let connection = rogue.call(&nodes, Alpn::Control).await;
     let hello = Hello::for_test(NodeId(9), (7, 9));
-    let mut bytes = postcard::to_stdvec(&hello).unwrap();
+    let mut bytes = postcard::to_vec(&hello).unwrap();
     bytes.extend_from_slice(b"fields of the future");
     assert_eq!(send_raw(&connection, &framed(&bytes)).await, Some(Refusal::Version));
     let end = connection.closed().await;

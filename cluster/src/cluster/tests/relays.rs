@@ -86,8 +86,8 @@ fn state_of(at: &Cluster, node: NodeId) -> Option<NodeState> {
 async fn relays_follow_any_live_origin_and_do_not_vote() {
     let mut origins = Nodes::open(3).await;
     let mut relays = Vec::new();
-    for at in 0..2 {
-        relays.push(Relay::join(&origins.clusters[at]).await);
+    for origin in &origins.clusters[..2] {
+        relays.push(Relay::join(origin).await);
     }
     let ids: Vec<NodeId> = relays.iter().map(|relay| relay.cluster.node()).collect();
     until("both are up", || {

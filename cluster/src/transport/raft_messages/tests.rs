@@ -51,9 +51,9 @@ fn candidacy(leadership_transfer_from: Option<Vote>) -> Candidacy {
 #[track_caller]
 fn assert_bytes<T: Serialize + DeserializeOwned>(message: &T, parts: &[&[u8]]) {
     let released = parts.concat();
-    assert_eq!(postcard::to_stdvec(message).unwrap(), released);
+    assert_eq!(postcard::to_vec(message).unwrap(), released);
     let read: T = wire::decode(&released).unwrap();
-    assert_eq!(postcard::to_stdvec(&read).unwrap(), released);
+    assert_eq!(postcard::to_vec(&read).unwrap(), released);
 }
 
 #[test]

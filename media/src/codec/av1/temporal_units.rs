@@ -48,7 +48,7 @@ impl TemporalUnits {
         let (mut has_header, mut shown) = (false, false);
         let mut payload = std::mem::take(&mut self.hidden);
         // A unit that starts with hidden frames is not a keyframe.
-        let mut keyframe = Some(false).filter(|_| !payload.is_empty());
+        let mut keyframe = (!payload.is_empty()).then_some(false);
         payload.reserve(data.len() + 16);
         for unit in Obus::new(data) {
             let unit = unit?;

@@ -348,7 +348,7 @@ impl Sessions {
             Role::Viewer => self.shared.limit - self.shared.limit / PUBLISHER_RESERVE_DIVISOR,
         };
         let next = |used| (used < limit).then(|| used + 1);
-        if let Err(used) = self.shared.used.fetch_update(Ordering::SeqCst, Ordering::SeqCst, next) {
+        if let Err(used) = self.shared.used.try_update(Ordering::SeqCst, Ordering::SeqCst, next) {
             metrics::counter!("headwater_sessions_refused_total", "reason" => "limit").increment(1);
             return Err(OpenError::Full(used));
         }

@@ -98,8 +98,8 @@ mod tests {
     fn postcard_has_only_the_released_members_and_json_has_all() {
         for change in [None, Some(None), Some(Some(5))] {
             let grown = Grown { released: change, added: 7, added_change: change };
-            let bytes = postcard::to_stdvec(&grown).unwrap();
-            assert_eq!(bytes, postcard::to_stdvec(&change).unwrap());
+            let bytes = postcard::to_vec(&grown).unwrap();
+            assert_eq!(bytes, postcard::to_vec(&change).unwrap());
             let released = Grown { released: change, ..Grown::default() };
             assert_eq!(postcard::from_bytes::<Grown>(&bytes).unwrap(), released);
             let json = serde_json::to_string(&grown).unwrap();

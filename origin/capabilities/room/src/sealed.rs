@@ -27,7 +27,7 @@ pub(crate) fn envelope(key: Secret, position: Position, notice: &Notice) -> Noti
 
 /// The tag of the key that opens a message, if it is an envelope.
 pub(crate) fn addressee(message: &Message) -> Option<&str> {
-    let text = Some(&message.text).filter(|_| message.effect == Effect::Passing)?;
+    let text = (message.effect == Effect::Passing).then_some(&message.text)?;
     let end = text.get(text.len().checked_sub(ADDRESS_BYTES)?..)?;
     end.strip_prefix(ADDRESS)?.strip_suffix("\"}")
 }

@@ -38,7 +38,7 @@ pub(crate) struct Record<'a> {
 impl<'a> Record<'a> {
     pub(crate) fn encode(&self) -> Vec<u8> {
         // Encoding into memory does not fail.
-        postcard::to_stdvec(&Versioned::First(self)).unwrap_or_default()
+        postcard::to_vec(&Versioned::First(self)).unwrap_or_default()
     }
 
     /// The records of a page, each with its bytes.

@@ -8,7 +8,6 @@ use headwater_context::Context;
 use headwater_http::Problem;
 use headwater_http::errors;
 use headwater_http::params;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -190,7 +189,7 @@ fn feed(
     };
     let events = futures_util::stream::unfold(feed, |mut feed| async move {
         let event = feed.next().await?;
-        Some((Ok::<_, Infallible>(event), feed))
+        Some((Ok::<_, !>(event), feed))
     });
     let alive = KeepAlive::new().interval(ALIVE_INTERVAL);
     // Stop reverse proxies from buffering the events.

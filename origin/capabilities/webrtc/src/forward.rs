@@ -2,7 +2,6 @@
 //!
 //! A session's id names its node. That node decides the request as if the client had sent it there.
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -132,7 +131,7 @@ fn follow(service: Arc<WebRtcService>, node: NodeId, session: SessionId, feed: u
     };
     let texts = futures_util::stream::unfold(Duration::ZERO, next);
     let news = texts.filter(|text| std::future::ready(!text.is_empty()));
-    Body::from_stream(news.map(Ok::<_, Infallible>))
+    Body::from_stream(news.map(Ok::<_, !>))
 }
 
 async fn call<T: DeserializeOwned>(
@@ -214,7 +213,7 @@ mod tests {
 
     #[test]
     fn a_polled_feed_gives_its_last_events_before_it_ends() {
-        let events = || stream::iter(["a", "b"]).map(Ok::<_, Infallible>);
+        let events = || stream::iter(["a", "b"]).map(Ok::<_, !>);
         let polls = |body: Body| {
             let mut feed = body.into_data_stream().fuse();
             [new_events(&mut feed), new_events(&mut feed)]

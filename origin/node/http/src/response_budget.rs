@@ -94,7 +94,7 @@ impl Budget {
             let is_fair = own == 0 || own.saturating_add(size) <= free / FAIR_SHARE;
             (size <= free && is_fair).then(|| total + size)
         };
-        self.total.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
+        self.total.try_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
         entry.insert(own + size);
         Some(Reservation { budget: Arc::clone(self), network, size })
     }

@@ -135,7 +135,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         }
     }
 
-    async fn drive(&mut self) -> Result<std::convert::Infallible, End> {
+    async fn drive(&mut self) -> Result<!, End> {
         let mut input = BytesMut::new();
         let mut deadline = Instant::now() + self.options.handshake_timeout;
         // These outlive a read: registering them anew costs as much as parsing a frame.

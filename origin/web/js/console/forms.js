@@ -28,7 +28,7 @@ export const select = (labels, chosen) =>
     Object.entries(labels).map(([value, label]) => h('option', { value, selected: value === chosen }, label)),
   );
 
-/** @param {keyof LIFETIMES} chosen */
+/** @param {keyof typeof LIFETIMES} chosen */
 export const lifetimeSelect = (chosen) => select(LIFETIMES, chosen);
 
 /**

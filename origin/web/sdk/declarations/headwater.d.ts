@@ -1,6 +1,5 @@
 declare class DataFeed {
-	/** @param {(event: DataEvent) => void} onEvent */
-	constructor(onEvent: (event: DataEvent) => void);
+	#private;
 	/**
 	 * All that have arrived, with captions and with each repeat of the state.
 	 * @type {EventMessage[]}
@@ -8,6 +7,8 @@ declare class DataFeed {
 	history: EventMessage[];
 	/** @type {Record<string, any>} */
 	data: Record<string, any>;
+	/** @param {(event: DataEvent) => void} onEvent */
+	constructor(onEvent: (event: DataEvent) => void);
 	/** @param {EventMessage[]} messages */
 	add(messages: EventMessage[]): void;
 	/**
@@ -19,64 +20,15 @@ declare class DataFeed {
 	clear(): void;
 	/** @param {number} time the capture time on screen */
 	advance(time: number): void;
-	#private;
 }
-declare const MESSAGES: {
-	"bad-address": string;
-	"insecure-source": string;
-	"token-required": string;
-	"token-expired": string;
-	"token-invalid": string;
-	"no-token": string;
-	"not-allowed": string;
-	"access-unavailable": string;
-	"payment-required": string;
-	"no-licence": string;
-	kicked: string;
-	unsupported: string;
-	"not-live": string;
-	"stream-ended": string;
-	"no-recording": string;
-	"no-rewind": string;
-	"no-replay": string;
-	"no-angle": string;
-	unreachable: string;
-	"media-unreachable": string;
-	overloaded: string;
-	"playback-failed": string;
-	"autoplay-blocked": string;
-	"slow-connection": string;
-	"wrong-clock": string;
-	"no-answer": string;
-	"not-connected": string;
-};
-/** @typedef {keyof typeof MESSAGES} ErrorCode */
-/** The `detail` of a player's or a room's `error` event. */
-export class PlayerError extends Error {
-	/**
-	 * @param {ErrorCode} code
-	 * @param {string} reason the technical cause
-	 */
-	constructor(code: ErrorCode, reason?: string);
-	/** Whether the player has stopped. */
-	fatal: boolean;
-	/**
-	 * With `payment-required`, where the viewer can pay.
-	 * @type {string | null}
-	 */
-	url: string | null;
-	code: "not-allowed" | "access-unavailable" | "unreachable" | "bad-address" | "insecure-source" | "token-required" | "token-expired" | "token-invalid" | "no-token" | "payment-required" | "no-licence" | "kicked" | "unsupported" | "not-live" | "stream-ended" | "no-recording" | "no-rewind" | "no-replay" | "no-angle" | "media-unreachable" | "overloaded" | "playback-failed" | "autoplay-blocked" | "slow-connection" | "wrong-clock" | "no-answer" | "not-connected";
-	reason: string;
-}
-export type ErrorCode = keyof typeof MESSAGES;
 declare class Hold {
+	#private;
 	/** @param {HTMLVideoElement} video */
 	constructor(video: HTMLVideoElement);
 	get visible(): boolean;
 	/** Covers the video with its current frame. Call it before the source ends: afterwards the video is black. */
 	take(): void;
 	drop(): void;
-	#private;
 }
 type Rendition = {
 	/**
@@ -163,6 +115,7 @@ type Playlist = {
 	others: string[];
 };
 declare class Adaptation {
+	#private;
 	/** @type {number | null} */
 	throughput: number | null;
 	/**
@@ -186,24 +139,6 @@ declare class Adaptation {
 	noteSwitch(isForced: boolean, now: number): void;
 	/** Lets the next choice switch up at once, as when the viewer has lifted a limit. */
 	settle(): void;
-	#private;
-}
-declare class Servers {
-	/**
-	 * @param {string} home base URL of the node that names the others
-	 * @param {string[]} given base URLs to use instead of that node and its cluster
-	 */
-	constructor(home: string, given?: string[]);
-	list: Server[];
-	get several(): boolean;
-	/**
-	 * Adds new nodes in random order, so that a failed node's viewers spread over the others. Nodes
-	 * in the region of the node that lists them come first.
-	 * @param {NonNullable<PageStatus['nodes']>} nodes
-	 * @param {string} from base URL of the node that lists them
-	 */
-	merge(nodes: NonNullable<PageStatus["nodes"]>, from?: string): void;
-	#private;
 }
 type Server = {
 	/**
@@ -219,18 +154,31 @@ type Server = {
 	 * when it last refused or failed a request
 	 */
 	refusedAt: number;
-	inOtherRegion?: boolean | undefined;
+	inOtherRegion?: boolean;
 	/**
 	 * the probe in flight
 	 */
-	probe?: Promise<boolean> | null | undefined;
+	probe?: Promise<boolean> | null;
 };
-declare class Route {
+declare class Servers {
+	#private;
+	list: Server[];
 	/**
-	 * @param {Servers} servers
-	 * @param {() => void} onChange
+	 * @param {string} home base URL of the node that names the others
+	 * @param {string[]} given base URLs to use instead of that node and its cluster
 	 */
-	constructor(servers: Servers, onChange?: () => void);
+	constructor(home: string, given?: string[]);
+	get several(): boolean;
+	/**
+	 * Adds new nodes in random order, so that a failed node's viewers spread over the others. Nodes
+	 * in the region of the node that lists them come first.
+	 * @param {NonNullable<PageStatus['nodes']>} nodes
+	 * @param {string} from base URL of the node that lists them
+	 */
+	merge(nodes: NonNullable<PageStatus["nodes"]>, from?: string): void;
+}
+declare class Route {
+	#private;
 	/** Number of node switches. */
 	moves: number;
 	/**
@@ -254,6 +202,11 @@ declare class Route {
 		isSteady: () => boolean;
 		onSilence: () => void;
 	} | null;
+	/**
+	 * @param {Servers} servers
+	 * @param {() => void} onChange
+	 */
+	constructor(servers: Servers, onChange?: () => void);
 	get server(): Server;
 	get several(): boolean;
 	/** Aborted when the player leaves the current node. */
@@ -289,13 +242,13 @@ declare class Route {
 	 * @param {RequestInit} options
 	 */
 	request(path: string, options?: RequestInit): Promise<Response>;
-	#private;
 }
 declare class Token extends EventTarget {
-	/** @param {TokenSource} [source] */
-	constructor(source?: TokenSource);
+	#private;
 	/** @type {string | null} */
 	value: string | null;
+	/** @param {TokenSource} [source] */
+	constructor(source?: TokenSource);
 	get hasFunction(): boolean;
 	/**
 	 * Returns false if one function merely follows another, as with each render of a React component.
@@ -318,20 +271,20 @@ declare class Token extends EventTarget {
 	 * @param {number | null} [leftMs]
 	 */
 	noteLifetime(value: string | null, leftMs?: number | null): void;
-	#private;
 }
 declare class Archive {
+	#private;
+	/**
+	 * The video, if there is one, and the audio tracks. Empty until `load` has resolved.
+	 * @type {RecordedTrack[]}
+	 */
+	tracks: RecordedTrack[];
 	/**
 	 * @param {Selection} selection
 	 * @param {Route} route
 	 * @param {Token} token
 	 */
 	constructor(selection: Selection$1, route: Route, token: Token);
-	/**
-	 * The video, if there is one, and the audio tracks. Empty until `load` has resolved.
-	 * @type {RecordedTrack[]}
-	 */
-	tracks: RecordedTrack[];
 	close(): void;
 	/** The capture times that it covers; null until the first track is listed. */
 	get range(): {
@@ -359,17 +312,44 @@ declare class Archive {
 	 * @param {AbortSignal} signal
 	 */
 	file({ path }: RecordedTrack, uri: Segment["uri"], signal: AbortSignal): Promise<Uint8Array<ArrayBuffer>>;
+}
+type Format = Pick<Rendition, "codec" | "height">;
+declare class TrackBuffer {
 	#private;
+	/**
+	 * @param {MediaSource} source
+	 * @param {Format} rendition
+	 */
+	constructor(source: MediaSource, rendition: Format);
+	/**
+	 * Prepares for the media of an init section.
+	 * @param {Format} rendition
+	 * @param {Uint8Array<ArrayBuffer>} init
+	 * @param {AbortSignal} signal
+	 */
+	configure(rendition: Format, init: Uint8Array<ArrayBuffer>, signal: AbortSignal): Promise<void>;
+	/** @param {Uint8Array} bytes a part or a segment */
+	read(bytes: Uint8Array): {
+		index: number;
+		decodedAt: number;
+	};
+	/**
+	 * @param {Uint8Array<ArrayBuffer>} bytes
+	 * @param {AbortSignal} signal
+	 * @param {number} offset seconds to add to its times
+	 */
+	append(bytes: Uint8Array<ArrayBuffer>, signal: AbortSignal, offset?: number): Promise<void>;
 }
 declare class Downloads {
+	#private;
+	/** Media bytes so far. */
+	bytes: number;
 	/**
 	 * @param {EngineContext} context
 	 * @param {Adaptation} adaptation
 	 * @param {string} entry the multivariant playlist
 	 */
 	constructor(context: EngineContext, adaptation: Adaptation, entry?: string);
-	/** Media bytes so far. */
-	bytes: number;
 	/**
 	 * Gets a new pass with each fresh token.
 	 * @param {AbortSignal} signal
@@ -398,9 +378,9 @@ declare class Downloads {
 	 * @param {AbortSignal} signal
 	 */
 	media({ folder, height }: Rendition, name: string, signal: AbortSignal): Promise<Uint8Array<ArrayBuffer>>;
-	#private;
 }
 declare class Licences {
+	#private;
 	/**
 	 * @param {EngineContext} context
 	 * @param {(error: unknown) => void} onFailure
@@ -411,36 +391,11 @@ declare class Licences {
 	 * @param {string} [skd] the playlist's address of its FairPlay key
 	 */
 	follow(signal: AbortSignal, skd?: string): void;
-	#private;
 }
-declare class TrackBuffer {
-	/**
-	 * @param {MediaSource} source
-	 * @param {Format} rendition
-	 */
-	constructor(source: MediaSource, rendition: Format);
-	/**
-	 * Prepares for the media of an init section.
-	 * @param {Format} rendition
-	 * @param {Uint8Array<ArrayBuffer>} init
-	 * @param {AbortSignal} signal
-	 */
-	configure(rendition: Format, init: Uint8Array<ArrayBuffer>, signal: AbortSignal): Promise<void>;
-	/** @param {Uint8Array} bytes a part or a segment */
-	read(bytes: Uint8Array): {
-		index: number;
-		decodedAt: number;
-	};
-	/**
-	 * @param {Uint8Array<ArrayBuffer>} bytes
-	 * @param {AbortSignal} signal
-	 * @param {number} offset seconds to add to its times
-	 */
-	append(bytes: Uint8Array<ArrayBuffer>, signal: AbortSignal, offset?: number): Promise<void>;
-	#private;
-}
-type Format = Pick<Rendition, "codec" | "height">;
 declare class RecordedEngine implements Engine {
+	#private;
+	/** @readonly */
+	readonly name = "http";
 	/**
 	 * @param {EngineContext} context
 	 * @param {Archive} archive
@@ -448,8 +403,6 @@ declare class RecordedEngine implements Engine {
 	 * @param {number} leftAt where the viewer has gone back from, or Infinity
 	 */
 	constructor(context: EngineContext, archive: Archive, from: number, leftAt: number);
-	/** @readonly */
-	readonly name: "http";
 	/** @param {AbortSignal} signal */
 	play(signal: AbortSignal): Promise<void>;
 	close(): void;
@@ -464,9 +417,9 @@ declare class RecordedEngine implements Engine {
 	measure(): Promise<Measurement>;
 	qualities(): Promise<never[]>;
 	chooseQuality(): void;
-	#private;
 }
 declare class Timeline {
+	#private;
 	/**
 	 * Records a segment's date, which belongs to its first decode time. Returns false if the times have begun anew.
 	 * @param {number} time
@@ -477,34 +430,6 @@ declare class Timeline {
 	wallOf(time: number): number | null;
 	/** @param {number} wall */
 	timeOf(wall: number): number | null;
-	#private;
-}
-declare class Track {
-	/**
-	 * @param {{rendition: Rendition, playlist: Playlist, roundTripMs: number}} first
-	 * @param {TrackBuffer} buffer
-	 * @param {TrackOwner} owner
-	 * @param {AbortSignal} signal
-	 */
-	constructor({ rendition, playlist, roundTripMs }: {
-		rendition: Rendition;
-		playlist: Playlist;
-		roundTripMs: number;
-	}, buffer: TrackBuffer, owner: TrackOwner, signal: AbortSignal);
-	timeline: Timeline;
-	/** Whether all that existed at the last jump is loaded. */
-	hasBacklog: boolean;
-	rendition: Rendition;
-	get roundTripMs(): number;
-	/** Loads until the stream ends, fails or changes, and throws which. */
-	run(): Promise<void>;
-	/**
-	 * Switches at the next segment, or with `isUrgent` at once, from the newest keyframe.
-	 * @param {Rendition} rendition
-	 * @param {boolean} isUrgent
-	 */
-	switchTo(rendition: Rendition, isUrgent: boolean): Promise<void>;
-	#private;
 }
 type TrackOwner = {
 	downloads: Downloads;
@@ -523,22 +448,47 @@ type TrackOwner = {
 	onPlaylist: (playlist: Playlist) => void;
 	onEvents: EngineContext["onEvents"];
 };
-declare namespace KIT {
-	export { Adaptation };
-	export { Archive };
-	export { Downloads };
-	export { Licences };
-	export { PlayerError };
-	export { RecordedEngine };
-	export { Track };
-	export { TrackBuffer };
-}
-declare class StreamStatus {
+declare class Track {
+	#private;
+	rendition: Rendition;
+	timeline: Timeline;
+	/** Whether all that existed at the last jump is loaded. */
+	hasBacklog: boolean;
 	/**
-	 * @param {PlayerOptions} options
-	 * @param {Token} token
+	 * @param {{rendition: Rendition, playlist: Playlist, roundTripMs: number}} first
+	 * @param {TrackBuffer} buffer
+	 * @param {TrackOwner} owner
+	 * @param {AbortSignal} signal
 	 */
-	constructor(options: PlayerOptions, token: Token);
+	constructor({ rendition, playlist, roundTripMs }: {
+		rendition: Rendition;
+		playlist: Playlist;
+		roundTripMs: number;
+	}, buffer: TrackBuffer, owner: TrackOwner, signal: AbortSignal);
+	get roundTripMs(): number;
+	/** Loads until the stream ends, fails or changes, and throws which. */
+	run(): Promise<void>;
+	/**
+	 * Switches at the next segment, or with `isUrgent` at once, from the newest keyframe.
+	 * @param {Rendition} rendition
+	 * @param {boolean} isUrgent
+	 */
+	switchTo(rendition: Rendition, isUrgent: boolean): Promise<void>;
+}
+declare const KIT: {
+	Adaptation: typeof Adaptation;
+	Archive: typeof Archive;
+	Downloads: typeof Downloads;
+	Licences: typeof Licences;
+	PlayerError: typeof PlayerError;
+	RecordedEngine: typeof RecordedEngine;
+	Track: typeof Track;
+	TrackBuffer: typeof TrackBuffer;
+};
+declare class StreamStatus {
+	#private;
+	/** Resolves after the first poll, successful or not. */
+	ready: Promise<void>;
 	/**
 	 * The owner's clock less `performance.now()`; null until the node has answered.
 	 * @type {number | null}
@@ -576,8 +526,11 @@ declare class StreamStatus {
 	isRewound: boolean;
 	/** Asks the node now. */
 	poll: () => Promise<void>;
-	/** Resolves after the first poll, successful or not. */
-	ready: Promise<void>;
+	/**
+	 * @param {PlayerOptions} options
+	 * @param {Token} token
+	 */
+	constructor(options: PlayerOptions, token: Token);
 	/** The target latency; null for the lowest possible. */
 	get targetMs(): number | null;
 	/**
@@ -607,324 +560,6 @@ declare class StreamStatus {
 		report: () => string | null;
 		onAnswer?: () => void;
 	}, signal: AbortSignal): Promise<void>;
-	#private;
-}
-declare class Captions {
-	/** @param {Sports} sports */
-	constructor(sports: Sports);
-	/** @type {CaptionTrack[]} */
-	tracks: CaptionTrack[];
-	/**
-	 * The track that is shown.
-	 * @type {string | null}
-	 */
-	chosen: string | null;
-	toggle(): void;
-	update(): void;
-	/** Captions follow the audio, which stays live during a replay. */
-	show(): void;
-	#private;
-}
-declare class Angles {
-	/** @param {Sports} sports */
-	constructor(sports: Sports);
-	/** @returns {string[]} */
-	get streams(): string[];
-	/** The camera on screen. @returns {string} */
-	get shown(): string;
-	/** @returns {string} */
-	get chosen(): string;
-	/** @returns {HTMLVideoElement} */
-	get video(): HTMLVideoElement;
-	/** @param {string} angle a stream's name, or its last part */
-	streamOf(angle: string): string;
-	update(): void;
-	#private;
-}
-declare class Replay {
-	/** @param {Sports} sports */
-	constructor(sports: Sports);
-	/** @type {RunningReplay | null} */
-	running: RunningReplay | null;
-	/**
-	 * Resolves with whether it has begun. One that is running stays until then.
-	 * @param {ReplayOptions} options
-	 */
-	start(options?: ReplayOptions): Promise<boolean>;
-	end(): void;
-	/** Keeps whichever camera is live in the corner. */
-	placeLive(): void;
-	#private;
-}
-/** By a control's name, a state or an error's code. `{…}` stands for a value. */
-export const PLAYER_TEXTS: {
-	"bad-address": string;
-	"insecure-source": string;
-	"token-required": string;
-	"token-expired": string;
-	"token-invalid": string;
-	"no-token": string;
-	"not-allowed": string;
-	"access-unavailable": string;
-	"payment-required": string;
-	"no-licence": string;
-	kicked: string;
-	unsupported: string;
-	"not-live": string;
-	"stream-ended": string;
-	"no-recording": string;
-	"no-rewind": string;
-	"no-replay": string;
-	"no-angle": string;
-	unreachable: string;
-	"media-unreachable": string;
-	overloaded: string;
-	"playback-failed": string;
-	"autoplay-blocked": string;
-	"slow-connection": string;
-	"wrong-clock": string;
-	"no-answer": string;
-	"not-connected": string;
-	connecting: string;
-	reconnecting: string;
-	buffering: string;
-	paused: string;
-	away: string;
-	player: string;
-	video: string;
-	recording: string;
-	start: string;
-	play: string;
-	pause: string;
-	replay: string;
-	mute: string;
-	unmute: string;
-	muted: string;
-	unmuted: string;
-	"audio-on": string;
-	"audio-only": string;
-	volume: string;
-	live: string;
-	latency: string;
-	"go-live": string;
-	time: string;
-	behind: string;
-	elapsed: string;
-	language: string;
-	captions: string;
-	"captions-off": string;
-	angle: string;
-	replaying: string;
-	"end-replay": string;
-	quality: string;
-	auto: string;
-	"auto-highest": string;
-	"auto-connection": string;
-	"auto-chosen": string;
-	pip: string;
-	"leave-pip": string;
-	fullscreen: string;
-	"leave-fullscreen": string;
-	pay: string;
-	ad: string;
-	"ad-link": string;
-};
-export type PlayerTexts = typeof PLAYER_TEXTS;
-type Translate = (key: keyof PlayerTexts, values?: Record<string, string | number>) => string;
-declare class SportsMenus {
-	/** @param {Sports} sports */
-	constructor(sports: Sports);
-	/**
-	 * @param {HTMLElement} host
-	 * @param {HTMLElement} place in the bar
-	 * @param {Translate} text
-	 */
-	show(host: HTMLElement, place: HTMLElement, text: Translate): void;
-	#private;
-}
-declare class Sports {
-	/**
-	 * @param {Player} player
-	 * @param {Kit} kit
-	 * @param {DataFeed} feed
-	 * @param {Pick<EngineContext, 'status' | 'token' | 'options'>} shared
-	 */
-	constructor(player: Player, kit: Kit, feed: DataFeed, shared: Pick<EngineContext, "status" | "token" | "options">);
-	/** @type {Captions} */
-	captions: Captions;
-	/** @type {Angles} */
-	angles: Angles;
-	/** @type {Replay} */
-	replay: Replay;
-	/** @type {SportsMenus} */
-	menus: SportsMenus;
-	/** How often the player's own video has jumped in time. */
-	jumps: number;
-	/** The capture time since which it has played without a jump. */
-	playedFrom: number;
-	player: Player;
-	kit: {
-		Adaptation: typeof Adaptation;
-		Archive: typeof Archive;
-		Downloads: typeof Downloads;
-		Licences: typeof Licences;
-		PlayerError: typeof PlayerError;
-		RecordedEngine: typeof RecordedEngine;
-		Track: typeof Track;
-		TrackBuffer: typeof TrackBuffer;
-	};
-	feed: DataFeed;
-	shared: Pick<EngineContext, "options" | "status" | "token">;
-	stream: string;
-	/** Whether the player must show nothing over its own video. */
-	get isBlocked(): boolean;
-	/** Follows the player's state and the viewer's choices. */
-	update(): void;
-	/**
-	 * @param {number} captured
-	 * @param {number} shownAt a `performance.now()`
-	 */
-	onFrame(captured: number, shownAt: number): void;
-	get standsStill(): boolean;
-	/** The capture time that the player's own video shows at a `performance.now()`. */
-	shownAt(at?: number): number;
-	/**
-	 * @template {keyof PlayerEvents} Type
-	 * @param {Type} type
-	 * @param {PlayerEvents[Type]} detail
-	 */
-	emit<Type extends keyof PlayerEvents>(type: Type, detail: PlayerEvents[Type]): void;
-	/**
-	 * Like `emit`, unless the last one said the same.
-	 * @template {keyof PlayerEvents} Type
-	 * @param {Type} type
-	 * @param {PlayerEvents[Type]} detail
-	 */
-	announce<Type extends keyof PlayerEvents>(type: Type, detail: PlayerEvents[Type]): void;
-	/**
-	 * Reports a problem that does not interrupt playback.
-	 * @param {'no-angle' | 'no-replay'} code
-	 * @param {unknown} cause
-	 */
-	notify(code: "no-angle" | "no-replay", cause: unknown): void;
-	#private;
-}
-declare const Player_base: new () => Emitter<PlayerEvents>;
-/** Plays a stream, a recording or a clip on a video element. */
-export class Player extends Player_base {
-	/**
-	 * @param {HTMLVideoElement} video
-	 * @param {PlayerOptions} options
-	 */
-	constructor(video: HTMLVideoElement, options: PlayerOptions);
-	/** @type {PlayerState} */
-	state: PlayerState;
-	/** What to tell the viewer about the state. */
-	message: string;
-	/**
-	 * The last error, until playback resumes.
-	 * @type {PlayerError | null}
-	 */
-	error: PlayerError | null;
-	/**
-	 * Milliseconds from capture to screen.
-	 * @type {number | null}
-	 */
-	latency: number | null;
-	/**
-	 * The video's layers or renditions, largest first.
-	 * @type {Quality[]}
-	 */
-	qualities: Quality[];
-	/** @type {Route | null} */
-	route: Route | null;
-	/**
-	 * Captions, angles and replays. Their script is loaded when they are first needed.
-	 * @type {Sports | null}
-	 */
-	sports: Sports | null;
-	video: HTMLVideoElement;
-	/** The ad on screen, with the element that plays it. */
-	get ad(): {
-		video: HTMLVideoElement;
-		duration_ms: number;
-		hls: string | null;
-		mp4: string | null;
-		link: string | null;
-		trackers: [
-			string,
-			string
-		][];
-	} | null;
-	/** Tells the ad server that the viewer has followed the `link` of the ad on screen. */
-	reportAdClick(): void;
-	get running(): boolean;
-	/** The capture time of the frame on screen, in milliseconds since 1970 by the stream's clock. */
-	get mediaTime(): number | null;
-	/** Whether `src` is a recording or a clip. */
-	get recorded(): boolean;
-	/** False for a recording, and while the viewer has gone back. */
-	get live(): boolean;
-	/** The capture times that `seek` reaches; null if there are none, or until they are known. */
-	get seekable(): TimeRange | null;
-	/** Like `mediaTime`, but a seek changes it at once. */
-	get position(): number | null;
-	/** The audio languages to choose from. */
-	get languages(): string[];
-	set language(language: string | null);
-	/** The audio language. One that the stream lacks is remembered, and its default plays. */
-	get language(): string | null;
-	/** The newest state of each track, as of the frame on screen. */
-	get data(): Record<string, any>;
-	/** @param {string | null} captions */
-	set captions(captions: string | null);
-	/**
-	 * The captions to show: a language, a channel such as `CC1`, empty for the first, or `off`.
-	 * @returns {string}
-	 */
-	get captions(): string;
-	set angle(angle: string | null);
-	/** The chosen camera: one of the stream's angles, or null for the stream itself. */
-	get angle(): string | null;
-	/**
-	 * Shows a moment again, while live goes on in a corner. Resolves with whether it has begun.
-	 * @param {ReplayOptions} [options] by default the last ten seconds
-	 */
-	replay(options?: ReplayOptions): Promise<boolean>;
-	/** The stream's clock, in milliseconds since 1970. */
-	get time(): number;
-	/** @returns {PlayerStats} */
-	get stats(): PlayerStats;
-	set quality(quality: string);
-	/** `auto`, or the highest resolution to play, such as `360p`. */
-	get quality(): string;
-	/**
-	 * A fresh one of the same subject prolongs the session. A player that was refused starts again.
-	 * @param {TokenSource} token
-	 */
-	set token(token: TokenSource);
-	/** @returns {string | null} */
-	get token(): string | null;
-	/** Gets a recording's `seekable` and `languages` without playing it. One that is missing is an `error` event. */
-	preload(): Promise<void>;
-	/** The address of a live stream's newest keyframe, or of a recording's first frame; null if there is none. */
-	thumbnail(): Promise<string | null>;
-	/**
-	 * Goes to the nearest time in `seekable`. The last seconds of a live stream mean live.
-	 * @param {number | Date | string} time a capture time, like `mediaTime`
-	 */
-	seek(time: number | Date | string): void;
-	/** Returns to live, by the protocol that played before. */
-	goLive(): void;
-	/** Starts, or resumes after a pause. A recording that has ended starts again. */
-	play(): void;
-	/** Keeps the last frame on screen. A live stream is disconnected, and resumes live. */
-	pause(): void;
-	/** Disconnects, and clears the screen. */
-	stop(): void;
-	/** Asks the node for `qualities` again, as when a menu opens. */
-	refreshQualities(): Promise<void>;
-	#private;
 }
 interface Listens<Events> {
 	addEventListener<Type extends keyof Events & string>(type: Type, listener: (event: CustomEvent<Events[Type]>) => void, options?: boolean | AddEventListenerOptions): void;
@@ -1444,88 +1079,382 @@ export interface Retraction {
 	/** The `seq` of each bid that no longer stands. */
 	bids: number[];
 }
+declare const MESSAGES: {
+	"bad-address": string;
+	"insecure-source": string;
+	"token-required": string;
+	"token-expired": string;
+	"token-invalid": string;
+	"no-token": string;
+	"not-allowed": string;
+	"access-unavailable": string;
+	"payment-required": string;
+	"no-licence": string;
+	kicked: string;
+	unsupported: string;
+	"not-live": string;
+	"stream-ended": string;
+	"no-recording": string;
+	"no-rewind": string;
+	"no-replay": string;
+	"no-angle": string;
+	unreachable: string;
+	"media-unreachable": string;
+	overloaded: string;
+	"playback-failed": string;
+	"autoplay-blocked": string;
+	"slow-connection": string;
+	"wrong-clock": string;
+	"no-answer": string;
+	"not-connected": string;
+};
+export type ErrorCode = keyof typeof MESSAGES;
+/** @typedef {keyof typeof MESSAGES} ErrorCode */
+/** The `detail` of a player's or a room's `error` event. */
+export declare class PlayerError extends Error {
+	code: "access-unavailable" | "autoplay-blocked" | "bad-address" | "insecure-source" | "kicked" | "media-unreachable" | "no-angle" | "no-answer" | "no-licence" | "no-recording" | "no-replay" | "no-rewind" | "no-token" | "not-allowed" | "not-connected" | "not-live" | "overloaded" | "payment-required" | "playback-failed" | "slow-connection" | "stream-ended" | "token-expired" | "token-invalid" | "token-required" | "unreachable" | "unsupported" | "wrong-clock";
+	reason: string;
+	/** Whether the player has stopped. */
+	fatal: boolean;
+	/**
+	 * With `payment-required`, where the viewer can pay.
+	 * @type {string | null}
+	 */
+	url: string | null;
+	/**
+	 * @param {ErrorCode} code
+	 * @param {string} reason the technical cause
+	 */
+	constructor(code: ErrorCode, reason?: string);
+}
+declare class Angles {
+	#private;
+	/** @param {Sports} sports */
+	constructor(sports: Sports);
+	/** @returns {string[]} */
+	get streams(): string[];
+	/** The camera on screen. @returns {string} */
+	get shown(): string;
+	/** @returns {string} */
+	get chosen(): string;
+	/** @returns {HTMLVideoElement} */
+	get video(): HTMLVideoElement;
+	/** @param {string} angle a stream's name, or its last part */
+	streamOf(angle: string): string;
+	update(): void;
+}
+declare class Captions {
+	#private;
+	/** @type {CaptionTrack[]} */
+	tracks: CaptionTrack[];
+	/**
+	 * The track that is shown.
+	 * @type {string | null}
+	 */
+	chosen: string | null;
+	/** @param {Sports} sports */
+	constructor(sports: Sports);
+	toggle(): void;
+	update(): void;
+	/** Captions follow the audio, which stays live during a replay. */
+	show(): void;
+}
+declare class Replay {
+	#private;
+	/** @type {RunningReplay | null} */
+	running: RunningReplay | null;
+	/** @param {Sports} sports */
+	constructor(sports: Sports);
+	/**
+	 * Resolves with whether it has begun. One that is running stays until then.
+	 * @param {ReplayOptions} options
+	 */
+	start(options?: ReplayOptions): Promise<boolean>;
+	end(): void;
+	/** Keeps whichever camera is live in the corner. */
+	placeLive(): void;
+}
+/** By a control's name, a state or an error's code. `{…}` stands for a value. */
+export declare const PLAYER_TEXTS: {
+	"bad-address": string;
+	"insecure-source": string;
+	"token-required": string;
+	"token-expired": string;
+	"token-invalid": string;
+	"no-token": string;
+	"not-allowed": string;
+	"access-unavailable": string;
+	"payment-required": string;
+	"no-licence": string;
+	kicked: string;
+	unsupported: string;
+	"not-live": string;
+	"stream-ended": string;
+	"no-recording": string;
+	"no-rewind": string;
+	"no-replay": string;
+	"no-angle": string;
+	unreachable: string;
+	"media-unreachable": string;
+	overloaded: string;
+	"playback-failed": string;
+	"autoplay-blocked": string;
+	"slow-connection": string;
+	"wrong-clock": string;
+	"no-answer": string;
+	"not-connected": string;
+	connecting: string;
+	reconnecting: string;
+	buffering: string;
+	paused: string;
+	away: string;
+	player: string;
+	video: string;
+	recording: string;
+	start: string;
+	play: string;
+	pause: string;
+	replay: string;
+	mute: string;
+	unmute: string;
+	muted: string;
+	unmuted: string;
+	"audio-on": string;
+	"audio-only": string;
+	volume: string;
+	live: string;
+	latency: string;
+	"go-live": string;
+	time: string;
+	behind: string;
+	elapsed: string;
+	language: string;
+	captions: string;
+	"captions-off": string;
+	angle: string;
+	replaying: string;
+	"end-replay": string;
+	quality: string;
+	auto: string;
+	"auto-highest": string;
+	"auto-connection": string;
+	"auto-chosen": string;
+	pip: string;
+	"leave-pip": string;
+	fullscreen: string;
+	"leave-fullscreen": string;
+	pay: string;
+	ad: string;
+	"ad-link": string;
+};
+export type PlayerTexts = typeof PLAYER_TEXTS;
+type Translate = (key: keyof PlayerTexts, values?: Record<string, string | number>) => string;
+declare class SportsMenus {
+	#private;
+	/** @param {Sports} sports */
+	constructor(sports: Sports);
+	/**
+	 * @param {HTMLElement} host
+	 * @param {HTMLElement} place in the bar
+	 * @param {Translate} text
+	 */
+	show(host: HTMLElement, place: HTMLElement, text: Translate): void;
+}
+declare class Sports {
+	#private;
+	player: Player;
+	kit: {
+		Adaptation: typeof Adaptation;
+		Archive: typeof Archive;
+		Downloads: typeof Downloads;
+		Licences: typeof Licences;
+		PlayerError: typeof PlayerError;
+		RecordedEngine: typeof RecordedEngine;
+		Track: typeof Track;
+		TrackBuffer: typeof TrackBuffer;
+	};
+	feed: DataFeed;
+	shared: Pick<EngineContext, "options" | "status" | "token">;
+	stream: string;
+	/** @type {Captions} */
+	captions: Captions;
+	/** @type {Angles} */
+	angles: Angles;
+	/** @type {Replay} */
+	replay: Replay;
+	/** @type {SportsMenus} */
+	menus: SportsMenus;
+	/** How often the player's own video has jumped in time. */
+	jumps: number;
+	/** The capture time since which it has played without a jump. */
+	playedFrom: number;
+	/**
+	 * @param {Player} player
+	 * @param {Kit} kit
+	 * @param {DataFeed} feed
+	 * @param {Pick<EngineContext, 'status' | 'token' | 'options'>} shared
+	 */
+	constructor(player: Player, kit: Kit, feed: DataFeed, shared: Pick<EngineContext, "status" | "token" | "options">);
+	/** Whether the player must show nothing over its own video. */
+	get isBlocked(): boolean;
+	/** Follows the player's state and the viewer's choices. */
+	update(): void;
+	/**
+	 * @param {number} captured
+	 * @param {number} shownAt a `performance.now()`
+	 */
+	onFrame(captured: number, shownAt: number): void;
+	get standsStill(): boolean;
+	/** The capture time that the player's own video shows at a `performance.now()`. */
+	shownAt(at?: number): number;
+	/**
+	 * @template {keyof PlayerEvents} Type
+	 * @param {Type} type
+	 * @param {PlayerEvents[Type]} detail
+	 */
+	emit<Type extends keyof PlayerEvents>(type: Type, detail: PlayerEvents[Type]): void;
+	/**
+	 * Like `emit`, unless the last one said the same.
+	 * @template {keyof PlayerEvents} Type
+	 * @param {Type} type
+	 * @param {PlayerEvents[Type]} detail
+	 */
+	announce<Type extends keyof PlayerEvents>(type: Type, detail: PlayerEvents[Type]): void;
+	/**
+	 * Reports a problem that does not interrupt playback.
+	 * @param {'no-angle' | 'no-replay'} code
+	 * @param {unknown} cause
+	 */
+	notify(code: "no-angle" | "no-replay", cause: unknown): void;
+}
+declare const PlayerBase: new () => Emitter<PlayerEvents>;
+/** Plays a stream, a recording or a clip on a video element. */
+export declare class Player extends PlayerBase {
+	#private;
+	video: HTMLVideoElement;
+	/** @type {PlayerState} */
+	state: PlayerState;
+	/** What to tell the viewer about the state. */
+	message: string;
+	/**
+	 * The last error, until playback resumes.
+	 * @type {PlayerError | null}
+	 */
+	error: PlayerError | null;
+	/**
+	 * Milliseconds from capture to screen.
+	 * @type {number | null}
+	 */
+	latency: number | null;
+	/**
+	 * The video's layers or renditions, largest first.
+	 * @type {Quality[]}
+	 */
+	qualities: Quality[];
+	/** @type {Route | null} */
+	route: Route | null;
+	/**
+	 * Captions, angles and replays. Their script is loaded when they are first needed.
+	 * @type {Sports | null}
+	 */
+	sports: Sports | null;
+	/**
+	 * @param {HTMLVideoElement} video
+	 * @param {PlayerOptions} options
+	 */
+	constructor(video: HTMLVideoElement, options: PlayerOptions);
+	/** The ad on screen, with the element that plays it. */
+	get ad(): {
+		video: HTMLVideoElement;
+		duration_ms: number;
+		hls: string | null;
+		mp4: string | null;
+		link: string | null;
+		trackers: [
+			string,
+			string
+		][];
+	} | null;
+	/** Tells the ad server that the viewer has followed the `link` of the ad on screen. */
+	reportAdClick(): void;
+	get running(): boolean;
+	/** The capture time of the frame on screen, in milliseconds since 1970 by the stream's clock. */
+	get mediaTime(): number | null;
+	/** Whether `src` is a recording or a clip. */
+	get recorded(): boolean;
+	/** False for a recording, and while the viewer has gone back. */
+	get live(): boolean;
+	/** The capture times that `seek` reaches; null if there are none, or until they are known. */
+	get seekable(): TimeRange | null;
+	/** Like `mediaTime`, but a seek changes it at once. */
+	get position(): number | null;
+	/** The audio languages to choose from. */
+	get languages(): string[];
+	/** The audio language. One that the stream lacks is remembered, and its default plays. */
+	get language(): string | null;
+	set language(language: string | null);
+	/** The newest state of each track, as of the frame on screen. */
+	get data(): Record<string, any>;
+	/**
+	 * The captions to show: a language, a channel such as `CC1`, empty for the first, or `off`.
+	 * @returns {string}
+	 */
+	get captions(): string;
+	/** @param {string | null} captions */
+	set captions(captions: string | null);
+	/** The chosen camera: one of the stream's angles, or null for the stream itself. */
+	get angle(): string | null;
+	set angle(angle: string | null);
+	/**
+	 * Shows a moment again, while live goes on in a corner. Resolves with whether it has begun.
+	 * @param {ReplayOptions} [options] by default the last ten seconds
+	 */
+	replay(options?: ReplayOptions): Promise<boolean>;
+	/** The stream's clock, in milliseconds since 1970. */
+	get time(): number;
+	/** @returns {PlayerStats} */
+	get stats(): PlayerStats;
+	/** `auto`, or the highest resolution to play, such as `360p`. */
+	get quality(): string;
+	set quality(quality: string);
+	/** @returns {string | null} */
+	get token(): string | null;
+	/**
+	 * A fresh one of the same subject prolongs the session. A player that was refused starts again.
+	 * @param {TokenSource} token
+	 */
+	set token(token: TokenSource);
+	/** Gets a recording's `seekable` and `languages` without playing it. One that is missing is an `error` event. */
+	preload(): Promise<void>;
+	/** The address of a live stream's newest keyframe, or of a recording's first frame; null if there is none. */
+	thumbnail(): Promise<string | null>;
+	/**
+	 * Goes to the nearest time in `seekable`. The last seconds of a live stream mean live.
+	 * @param {number | Date | string} time a capture time, like `mediaTime`
+	 */
+	seek(time: number | Date | string): void;
+	/** Returns to live, by the protocol that played before. */
+	goLive(): void;
+	/** Starts, or resumes after a pause. A recording that has ended starts again. */
+	play(): void;
+	/** Keeps the last frame on screen. A live stream is disconnected, and resumes live. */
+	pause(): void;
+	/** Disconnects, and clears the screen. */
+	stop(): void;
+	/** Asks the node for `qualities` again, as when a menu opens. */
+	refreshQualities(): Promise<void>;
+}
 declare class Controls {
+	#private;
+	video: HTMLVideoElement;
 	/** @param {HTMLElement & {play(): void, quality: string, language: string | null}} host */
 	constructor(host: HTMLElement & {
 		play(): void;
 		quality: string;
 		language: string | null;
 	});
-	video: HTMLVideoElement;
 	/** @param {Player} player */
 	attach(player: Player): void;
-	set texts(texts: Partial<{
-		"bad-address": string;
-		"insecure-source": string;
-		"token-required": string;
-		"token-expired": string;
-		"token-invalid": string;
-		"no-token": string;
-		"not-allowed": string;
-		"access-unavailable": string;
-		"payment-required": string;
-		"no-licence": string;
-		kicked: string;
-		unsupported: string;
-		"not-live": string;
-		"stream-ended": string;
-		"no-recording": string;
-		"no-rewind": string;
-		"no-replay": string;
-		"no-angle": string;
-		unreachable: string;
-		"media-unreachable": string;
-		overloaded: string;
-		"playback-failed": string;
-		"autoplay-blocked": string;
-		"slow-connection": string;
-		"wrong-clock": string;
-		"no-answer": string;
-		"not-connected": string;
-		connecting: string;
-		reconnecting: string;
-		buffering: string;
-		paused: string;
-		away: string;
-		player: string;
-		video: string;
-		recording: string;
-		start: string;
-		play: string;
-		pause: string;
-		replay: string;
-		mute: string;
-		unmute: string;
-		muted: string;
-		unmuted: string;
-		"audio-on": string;
-		"audio-only": string;
-		volume: string;
-		live: string;
-		latency: string;
-		"go-live": string;
-		time: string;
-		behind: string;
-		elapsed: string;
-		language: string;
-		captions: string;
-		"captions-off": string;
-		angle: string;
-		replaying: string;
-		"end-replay": string;
-		quality: string;
-		auto: string;
-		"auto-highest": string;
-		"auto-connection": string;
-		"auto-chosen": string;
-		pip: string;
-		"leave-pip": string;
-		fullscreen: string;
-		"leave-fullscreen": string;
-		pay: string;
-		ad: string;
-		"ad-link": string;
-	}>);
 	/** Those that replace the English ones. */
 	get texts(): Partial<{
 		"bad-address": string;
@@ -1599,6 +1528,78 @@ declare class Controls {
 		ad: string;
 		"ad-link": string;
 	}>;
+	set texts(texts: Partial<{
+		"bad-address": string;
+		"insecure-source": string;
+		"token-required": string;
+		"token-expired": string;
+		"token-invalid": string;
+		"no-token": string;
+		"not-allowed": string;
+		"access-unavailable": string;
+		"payment-required": string;
+		"no-licence": string;
+		kicked: string;
+		unsupported: string;
+		"not-live": string;
+		"stream-ended": string;
+		"no-recording": string;
+		"no-rewind": string;
+		"no-replay": string;
+		"no-angle": string;
+		unreachable: string;
+		"media-unreachable": string;
+		overloaded: string;
+		"playback-failed": string;
+		"autoplay-blocked": string;
+		"slow-connection": string;
+		"wrong-clock": string;
+		"no-answer": string;
+		"not-connected": string;
+		connecting: string;
+		reconnecting: string;
+		buffering: string;
+		paused: string;
+		away: string;
+		player: string;
+		video: string;
+		recording: string;
+		start: string;
+		play: string;
+		pause: string;
+		replay: string;
+		mute: string;
+		unmute: string;
+		muted: string;
+		unmuted: string;
+		"audio-on": string;
+		"audio-only": string;
+		volume: string;
+		live: string;
+		latency: string;
+		"go-live": string;
+		time: string;
+		behind: string;
+		elapsed: string;
+		language: string;
+		captions: string;
+		"captions-off": string;
+		angle: string;
+		replaying: string;
+		"end-replay": string;
+		quality: string;
+		auto: string;
+		"auto-highest": string;
+		"auto-connection": string;
+		"auto-chosen": string;
+		pip: string;
+		"leave-pip": string;
+		fullscreen: string;
+		"leave-fullscreen": string;
+		pay: string;
+		ad: string;
+		"ad-link": string;
+	}>);
 	/** The element whose audio the viewer hears. */
 	get audible(): HTMLVideoElement;
 	get sports(): Sports | null | undefined;
@@ -1613,10 +1614,10 @@ declare class Controls {
 	 * @param {number} seconds
 	 */
 	skip(seconds: number): boolean;
-	#private;
 }
-declare const HeadwaterPlayer_base: new () => Listens<PlayerEvents> & HTMLElement;
-export class HeadwaterPlayer extends HeadwaterPlayer_base {
+declare const PlayerElementBase: new () => Listens<PlayerEvents> & HTMLElement;
+export declare class HeadwaterPlayer extends PlayerElementBase {
+	#private;
 	static observedAttributes: string[];
 	ui: Controls;
 	/** @type {Player | null} */
@@ -1627,39 +1628,39 @@ export class HeadwaterPlayer extends HeadwaterPlayer_base {
 	get mediaTime(): number | null;
 	get latency(): number | null;
 	get stats(): PlayerStats | null;
-	set src(src: string);
 	get src(): string;
+	set src(src: string);
 	get live(): boolean;
 	get seekable(): TimeRange | null;
 	get position(): number | null;
 	get languages(): string[];
-	set language(language: string | null);
 	/** @returns {string | null} */
 	get language(): string | null;
+	set language(language: string | null);
 	get data(): Record<string, any>;
-	set captions(captions: string | null);
 	/** @returns {string | null} */
 	get captions(): string | null;
-	set angle(angle: string | null);
+	set captions(captions: string | null);
 	/** @returns {string | null} */
 	get angle(): string | null;
-	set poster(poster: string);
+	set angle(angle: string | null);
 	/** An image's address, or `none`. By default a player that does not start by itself shows the thumbnail. */
 	get poster(): string;
-	set texts(texts: Partial<PlayerTexts>);
+	set poster(poster: string);
 	/** @returns {Partial<PlayerTexts>} */
 	get texts(): Partial<PlayerTexts>;
-	set token(token: TokenSource);
+	set texts(texts: Partial<PlayerTexts>);
 	/** @returns {TokenSource} */
 	get token(): TokenSource;
-	set quality(quality: string);
+	set token(token: TokenSource);
 	get quality(): string;
-	set controls(controls: string);
+	set quality(quality: string);
 	get controls(): string;
-	set drm(drm: Record<string, string | LicenceServer> | undefined);
+	set controls(controls: string);
 	get drm(): Record<string, string | LicenceServer> | undefined;
-	set muted(muted: boolean);
+	set drm(drm: Record<string, string | LicenceServer> | undefined);
 	get muted(): boolean;
+	set muted(muted: boolean);
 	play(): void;
 	pause(): void;
 	/** @param {number | Date | string} time a capture time, like `mediaTime` */
@@ -1675,7 +1676,6 @@ export class HeadwaterPlayer extends HeadwaterPlayer_base {
 	 * @param {string | null} value
 	 */
 	attributeChangedCallback(name: string, before: string | null, value: string | null): void;
-	#private;
 }
 declare const PUBLISHER_MESSAGES: {
 	"bad-address": string;
@@ -1713,20 +1713,20 @@ declare const PUBLISHER_MESSAGES: {
 	"weak-uplink": string;
 	"cpu-overloaded": string;
 };
+export type PublisherErrorCode = keyof typeof PUBLISHER_MESSAGES;
 /** @typedef {keyof typeof PUBLISHER_MESSAGES} PublisherErrorCode */
 /** The `detail` of a publisher's `error` event. */
-export class PublisherError extends Error {
+export declare class PublisherError extends Error {
+	code: "access-unavailable" | "bad-address" | "camera-unplugged" | "capture-failed" | "cpu-overloaded" | "device-busy" | "device-missing" | "device-suspended" | "event-refused" | "insecure-page" | "insecure-source" | "kicked" | "media-unreachable" | "microphone-unplugged" | "no-answer" | "no-camera" | "no-frames" | "no-microphone" | "no-token" | "not-allowed" | "overloaded" | "permission-denied" | "publishing-failed" | "refused" | "screen-denied" | "stream-busy" | "taken-over" | "token-expired" | "token-invalid" | "token-required" | "turn-failed" | "unreachable" | "unsupported" | "weak-uplink";
+	reason: string;
+	/** Whether the publisher has stopped. */
+	fatal: boolean;
 	/**
 	 * @param {PublisherErrorCode} code
 	 * @param {string} reason the technical cause
 	 */
 	constructor(code: PublisherErrorCode, reason?: string);
-	/** Whether the publisher has stopped. */
-	fatal: boolean;
-	code: "not-allowed" | "stream-busy" | "access-unavailable" | "unreachable" | "bad-address" | "insecure-source" | "token-required" | "token-expired" | "token-invalid" | "no-token" | "kicked" | "unsupported" | "media-unreachable" | "overloaded" | "no-answer" | "insecure-page" | "permission-denied" | "screen-denied" | "device-busy" | "device-missing" | "no-camera" | "no-microphone" | "camera-unplugged" | "microphone-unplugged" | "no-frames" | "device-suspended" | "capture-failed" | "taken-over" | "refused" | "event-refused" | "turn-failed" | "publishing-failed" | "weak-uplink" | "cpu-overloaded";
-	reason: string;
 }
-export type PublisherErrorCode = keyof typeof PUBLISHER_MESSAGES;
 export interface Encoding {
 	/** `H264`, `VP8`, `VP9` or `AV1`; by default the first of these that the browser sends. */
 	codec?: string;
@@ -1813,16 +1813,10 @@ export interface EventReceipt {
 	/** Whether its frame had already gone out. */
 	late: boolean;
 }
-declare const Publisher_base: new () => Emitter<PublisherEvents>;
+declare const PublisherBase: new () => Emitter<PublisherEvents>;
 /** Publishes a camera, a screen or a page's own media by WHIP. */
-export class Publisher extends Publisher_base {
-	/** The cameras and the microphones. They have names and ids once the user has allowed one. */
-	static devices(): Promise<{
-		cameras: MediaDeviceInfo[];
-		microphones: MediaDeviceInfo[];
-	}>;
-	/** @param {PublisherOptions} options */
-	constructor(options: PublisherOptions);
+export declare class Publisher extends PublisherBase {
+	#private;
 	/** @type {PublisherState} */
 	state: PublisherState;
 	/** What to tell the user about the state. */
@@ -1842,11 +1836,18 @@ export class Publisher extends Publisher_base {
 	 * @type {PublisherStats}
 	 */
 	stats: PublisherStats;
+	/** @param {PublisherOptions} options */
+	constructor(options: PublisherOptions);
 	/**
 	 * Changes options other than `token`, for the next `start`. Undefined restores a default.
 	 * @param {Partial<PublisherOptions>} options
 	 */
 	configure(options: Partial<PublisherOptions>): void;
+	/** The cameras and the microphones. They have names and ids once the user has allowed one. */
+	static devices(): Promise<{
+		cameras: MediaDeviceInfo[];
+		microphones: MediaDeviceInfo[];
+	}>;
 	/** What is sent, for a preview. It stays the same object while its tracks change. */
 	get stream(): MediaStream;
 	get running(): boolean;
@@ -1858,20 +1859,20 @@ export class Publisher extends Publisher_base {
 	get camera(): string | null;
 	get microphone(): string | null;
 	get sharingScreen(): boolean;
-	get audio(): "speech" | "music";
-	set audioMuted(isMuted: boolean);
+	get audio(): "music" | "speech";
 	/** Viewers get silence. */
 	get audioMuted(): boolean;
-	set videoMuted(isMuted: boolean);
+	set audioMuted(isMuted: boolean);
 	/** Viewers get black frames. */
 	get videoMuted(): boolean;
+	set videoMuted(isMuted: boolean);
+	/** @returns {string | null} */
+	get token(): string | null;
 	/**
 	 * A fresh one of the same subject prolongs the session.
 	 * @param {TokenSource} token
 	 */
 	set token(token: TokenSource);
-	/** @returns {string | null} */
-	get token(): string | null;
 	/** Opens the media without publishing it. */
 	preview(): Promise<void>;
 	/** @param {string | null} camera a device's id, `user` or `environment` */
@@ -1900,10 +1901,9 @@ export class Publisher extends Publisher_base {
 	start(): Promise<void>;
 	/** Ends the session, and closes the devices that it has opened. */
 	stop(): void;
-	#private;
 }
 /** By a control's name, a state or an error's code. */
-export const PUBLISHER_TEXTS: {
+export declare const PUBLISHER_TEXTS: {
 	"bad-address": string;
 	"insecure-source": string;
 	"insecure-page": string;
@@ -1969,33 +1969,35 @@ export const PUBLISHER_TEXTS: {
 	failed: string;
 };
 export type PublisherTexts = typeof PUBLISHER_TEXTS;
-declare const HeadwaterPublisher_base: new () => Listens<PublisherEvents> & HTMLElement;
-export class HeadwaterPublisher extends HeadwaterPublisher_base {
+declare const PublisherElementBase: new () => Listens<PublisherEvents> & HTMLElement;
+export declare class HeadwaterPublisher extends PublisherElementBase {
+	#private;
 	static observedAttributes: string[];
 	publisher: Publisher;
+	constructor();
 	get video(): HTMLVideoElement;
 	get state(): PublisherState;
 	get error(): PublisherError | null;
 	get stats(): PublisherStats;
-	set src(src: string);
 	get src(): string;
-	set token(token: TokenSource);
+	set src(src: string);
 	/** @returns {TokenSource} */
 	get token(): TokenSource;
-	/** @param {MediaStream | null} stream the page's own media, which the next `start` sends in place of the devices */
-	set stream(stream: MediaStream | null);
+	set token(token: TokenSource);
 	/**
 	 * What is sent.
 	 * @returns {MediaStream}
 	 */
 	get stream(): MediaStream;
-	set audioMuted(isMuted: boolean);
+	/** @param {MediaStream | null} stream the page's own media, which the next `start` sends in place of the devices */
+	set stream(stream: MediaStream | null);
 	get audioMuted(): boolean;
-	set videoMuted(isMuted: boolean);
+	set audioMuted(isMuted: boolean);
 	get videoMuted(): boolean;
-	set texts(texts: Partial<PublisherTexts>);
+	set videoMuted(isMuted: boolean);
 	/** @returns {Partial<PublisherTexts>} */
 	get texts(): Partial<PublisherTexts>;
+	set texts(texts: Partial<PublisherTexts>);
 	preview(): Promise<void>;
 	start(): Promise<void>;
 	stop(): void;
@@ -2016,19 +2018,14 @@ export class HeadwaterPublisher extends HeadwaterPublisher_base {
 	 * @param {string | null} value
 	 */
 	attributeChangedCallback(name: string, before: string | null, value: string | null): void;
-	#private;
 }
-declare const Room_base: new () => Emitter<RoomEvents>;
+declare const RoomBase: new () => Emitter<RoomEvents>;
 /**
  * Events, each with its `detail`: one per kind of message (`lot`, `bid`, `chat`, …), `message` for all of
  * them, `state` and `error`. After `reset`, the room's state and recent history come again.
  */
-export class Room extends Room_base {
-	/**
-	 * Connects at once.
-	 * @param {RoomOptions} options
-	 */
-	constructor(options: RoomOptions);
+export declare class Room extends RoomBase {
+	#private;
 	/** @type {RoomState} */
 	state: RoomState;
 	/**
@@ -2039,6 +2036,11 @@ export class Room extends Room_base {
 		subject: string | null;
 		rights: string[];
 	};
+	/**
+	 * Connects at once.
+	 * @param {RoomOptions} options
+	 */
+	constructor(options: RoomOptions);
 	/** The node's clock, in milliseconds since 1970: for countdowns. */
 	get time(): number;
 	/** The base URL of the node in use, for HTTP requests that follow the room. Null until it starts to connect. */
@@ -2089,7 +2091,6 @@ export class Room extends Room_base {
 	 */
 	send(message: Record<string, unknown>): Promise<Receipt>;
 	close(): void;
-	#private;
 }
 declare global {
 	interface HTMLElementTagNameMap {

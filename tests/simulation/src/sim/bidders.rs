@@ -31,7 +31,7 @@ impl Application for Auction {
     }
 
     fn snapshot(&self) -> Vec<u8> {
-        postcard::to_stdvec(&*self.0.lock()).unwrap()
+        postcard::to_vec(&*self.0.lock()).unwrap()
     }
 
     fn restore(&self, snapshot: &[u8]) -> io::Result<()> {
@@ -67,7 +67,7 @@ pub(super) async fn bid(world: Arc<World>, id: u64, mut rng: Rng) {
             Action::Bid { lot: "1".into(), amount: id, shown: None },
         ),
     ];
-    let (batch, sent, mut receipts) = (postcard::to_stdvec(&batch[..]).unwrap(), world.ticks(), 0);
+    let (batch, sent, mut receipts) = (postcard::to_vec(&batch[..]).unwrap(), world.ticks(), 0);
     while receipts < 2 {
         tokio::time::sleep(Duration::from_millis(rng.range(1, 40))).await;
         let running = world.running();

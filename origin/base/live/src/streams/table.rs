@@ -86,7 +86,7 @@ impl Table {
     /// Counts one more published stream, or returns their number if it has reached `max`.
     pub(super) fn acquire_slot(&self, max: usize) -> Result<(), usize> {
         let next = |used| (used < max).then(|| used + 1);
-        self.used_slots.fetch_update(Ordering::SeqCst, Ordering::SeqCst, next).map(drop)
+        self.used_slots.try_update(Ordering::SeqCst, Ordering::SeqCst, next).map(drop)
     }
 
     pub(super) fn release_slot(&self) {

@@ -83,7 +83,7 @@ pub(super) async fn ask<T: DeserializeOwned>(
     to: Option<u64>,
     call: &Call,
 ) -> Result<T, Failure> {
-    let call = postcard::to_stdvec(call)?;
+    let call = postcard::to_vec(call)?;
     let calling = async { node.call(to, call).await.map_err(Failure::Node) };
     let answer = within(CALL_TIMEOUT, calling).await?;
     let answer: Result<T, String> =
@@ -109,5 +109,5 @@ pub(super) async fn ask_or<T: DeserializeOwned>(
 pub(super) fn encode<T: Serialize>(answer: Result<T, Failure>) -> Vec<u8> {
     let answer = answer.map_err(|failure| failure.to_string());
     // Encoding into memory does not fail.
-    postcard::to_stdvec(&answer).unwrap_or_default()
+    postcard::to_vec(&answer).unwrap_or_default()
 }

@@ -4,8 +4,11 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use postcard::{DeserializerError, UnexpectedEnd};
+
 use super::logs::LogFault;
 use crate::message::Refused;
+use crate::rules::EncodeError;
 
 /// Why [`Hub::rooms_lost_without`](super::Hub::rooms_lost_without) has no answer yet, though it will
 /// have one.
@@ -75,7 +78,9 @@ pub enum Failure {
     #[error(transparent)]
     Disk(Arc<io::Error>),
     #[error(transparent)]
-    Postcard(#[from] postcard::Error),
+    Encoding(#[from] EncodeError),
+    #[error(transparent)]
+    Decoding(#[from] DeserializerError<UnexpectedEnd, !>),
     #[error(transparent)]
     Json(Arc<serde_json::Error>),
 }

@@ -140,9 +140,9 @@ impl Replica {
             Supplement { time: rooms.time(), privates: answered.map(disclose).collect() };
         let outbid = rooms.outbid(&effects.outbid);
         let answer = if outbid.is_empty() {
-            postcard::to_stdvec(&(effects.applied, supplement))
+            postcard::to_vec(&(effects.applied, supplement))
         } else {
-            postcard::to_stdvec(&(effects.applied, supplement, outbid))
+            postcard::to_vec(&(effects.applied, supplement, outbid))
         };
         answer.map_err(io::Error::other)
     }

@@ -42,11 +42,11 @@ pub(super) fn append(rooms: &Rooms, unwritten: &Unwritten, snapshot: &mut Vec<u8
     let encoded = match rooms.extension() {
         _ if rooms.has_newest_rules => return append_with_names(rooms, unwritten, snapshot),
         extension if !rooms.sales().is_empty() => {
-            postcard::to_stdvec(&(rooms, FORMAT_WITH_SALES, extension, unwritten, rooms.sales()))
+            postcard::to_vec(&(rooms, FORMAT_WITH_SALES, extension, unwritten, rooms.sales()))
         }
         None if *rooms == Rooms::default() => Ok(Vec::new()),
-        None if unwritten.is_empty() => postcard::to_stdvec(rooms),
-        extension => postcard::to_stdvec(&(rooms, FORMAT, extension, unwritten)),
+        None if unwritten.is_empty() => postcard::to_vec(rooms),
+        extension => postcard::to_vec(&(rooms, FORMAT, extension, unwritten)),
     };
     // Encoding into memory does not fail.
     snapshot.append(&mut encoded.unwrap_or_default());
@@ -62,7 +62,7 @@ fn append_with_names(rooms: &Rooms, unwritten: &Unwritten, snapshot: &mut Vec<u8
         counted_polls: Cow::Borrowed(&rooms.counted),
     };
     // Encoding into memory does not fail, and the keys of all maps are texts or numbers.
-    let by_position = postcard::to_stdvec(&(rooms, FORMAT_WITH_NAMES, unwritten));
+    let by_position = postcard::to_vec(&(rooms, FORMAT_WITH_NAMES, unwritten));
     snapshot.append(&mut by_position.unwrap_or_default());
     let written = serde_json::to_writer(snapshot, &named);
     debug_assert!(written.is_ok(), "{written:?}");

@@ -1,6 +1,5 @@
 //! Serves a room's listener, by WebSocket or by server-sent events.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -99,7 +98,7 @@ impl Listening {
             Some((listening.next().await.ok()?, listening))
         });
         let event = |(cursor, text): (Cursor, String)| {
-            Ok::<_, Infallible>(Event::default().id(cursor.to_string()).data(text))
+            Ok::<_, !>(Event::default().id(cursor.to_string()).data(text))
         };
         let events = welcome.chain(messages).flat_map(stream::iter).map(event);
         // Stop reverse proxies from buffering the events.

@@ -11,6 +11,8 @@ use serde::{Deserialize, Serialize};
 use super::{Counting, Operation};
 use crate::entry::Head;
 
+pub(crate) type EncodeError = postcard::SerializerError<!, !>;
+
 const FORMAT_WITH_NOTES: u8 = 2;
 const FORMAT_WITH_NEWEST_RULES: u8 = 3;
 
@@ -48,11 +50,13 @@ pub(crate) enum Note {
 pub(crate) struct UnknownFormat;
 
 impl Batch {
-    pub(crate) fn encode(&self) -> postcard::Result<Vec<u8>> {
-        let Some(notes) = &self.notes else { return postcard::to_stdvec(&self.operations) };
+    pub(crate) fn encode(&self) -> Result<Vec<u8>, EncodeError> {
+        let Some(notes) = &self.notes else { return postcard::to_vec(&self.operations) };
         let format =
             if self.has_newest_rules { FORMAT_WITH_NEWEST_RULES } else { FORMAT_WITH_NOTES };
-        postcard::to_extend(&(&self.operations, notes), vec![0, format])
+        let mut bytes = vec![0, format];
+        postcard::to_extend(&(&self.operations, notes), &mut bytes)?;
+        Ok(bytes)
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, UnknownFormat> {

@@ -33,7 +33,7 @@ mod uploads;
 
 pub use headwater_sale::{INTEGER_MAX, Refusal, SaleRefusal};
 
-pub(crate) use self::batch::{Batch, Note, UnknownFormat};
+pub(crate) use self::batch::{Batch, EncodeError, Note, UnknownFormat};
 pub(crate) use self::counted::{CountedPolls, Counting};
 pub(crate) use self::effects::Effects;
 pub use self::effects::{Applied, Line};

@@ -172,9 +172,9 @@ mod tests {
     fn they_are_stored_as_one_map() {
         let mut receipts = Receipts::default();
         fill(&mut receipts, 0..100, 0, true);
-        let stored = postcard::to_stdvec(&receipts).unwrap();
+        let stored = postcard::to_vec(&receipts).unwrap();
         let plain: (Shard, Vec<u128>) = postcard::from_bytes(&stored).unwrap();
-        assert_eq!(postcard::to_stdvec(&plain).unwrap(), stored);
+        assert_eq!(postcard::to_vec(&plain).unwrap(), stored);
         assert_eq!(postcard::from_bytes(&stored), Ok(receipts));
     }
 }

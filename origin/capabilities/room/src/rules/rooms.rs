@@ -210,7 +210,7 @@ impl Rooms {
     pub fn apply_encoded(&mut self, time: u64, batch: &[u8]) -> (Vec<u8>, Vec<Line>) {
         let batch = Batch::decode(batch).unwrap_or_default();
         let (applied, lines) = self.apply_batch(time, &batch).into_lines();
-        (postcard::to_stdvec(&applied).unwrap_or_default(), lines)
+        (postcard::to_vec(&applied).unwrap_or_default(), lines)
     }
 
     /// Opens and closes the lots that are due at the leader's `time`, then applies `batch` in order.

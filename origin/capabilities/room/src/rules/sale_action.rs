@@ -6,7 +6,7 @@ use headwater_sale::catalogue::Listing;
 use headwater_sale::{Bid, Cancellation, Command, LotCommand, Source};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
-use super::Action;
+use super::{Action, EncodeError};
 use crate::entry::Hash;
 use crate::secret::Secret;
 
@@ -52,8 +52,9 @@ impl SaleRequest {
         if matches!(self, Self::Command(Command::Bid(_) | Command::Register { .. })) {
             return false;
         }
-        let by_position = postcard::to_stdvec(self).and_then(|bytes| postcard::from_bytes(&bytes));
-        !by_position.is_ok_and(|read: Self| read == *self)
+        let by_position = postcard::to_vec(self).ok();
+        let read = by_position.and_then(|bytes| postcard::from_bytes::<Self>(&bytes).ok());
+        read.as_ref() != Some(self)
     }
 
     /// In the form that released nodes read, if that holds all of it.
@@ -65,8 +66,8 @@ impl SaleRequest {
     }
 
     /// As a batch has it.
-    pub(crate) fn encode(&self) -> postcard::Result<Vec<u8>> {
-        postcard::to_stdvec(&self.to_stored().map_err(<postcard::Error as ser::Error>::custom)?)
+    pub(crate) fn encode(&self) -> Result<Vec<u8>, EncodeError> {
+        postcard::to_vec(&self.to_stored().map_err(<EncodeError as ser::Error>::custom)?)
     }
 }
 
@@ -135,14 +136,12 @@ impl SaleAction {
             SaleRequest::Command(Command::Bid(Bid { lot, paddle, amount, source, .. })) => {
                 match self.plain() {
                     Some(plain) => return plain.fingerprint(),
-                    None => postcard::to_stdvec(&(lot, paddle, amount, source)),
+                    None => postcard::to_vec(&(lot, paddle, amount, source)),
                 }
             }
-            SaleRequest::ListUpload { digest, updates, .. } => {
-                postcard::to_stdvec(&(digest, updates))
-            }
+            SaleRequest::ListUpload { digest, updates, .. } => postcard::to_vec(&(digest, updates)),
             SaleRequest::Command(Command::CancelMaximum(Cancellation { lot, paddle, .. })) => {
-                postcard::to_stdvec(&(lot, paddle))
+                postcard::to_vec(&(lot, paddle))
             }
             request => request.encode(),
         };

@@ -1,6 +1,5 @@
 //! Copies the frames of a publisher that has stood by into the stream itself.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -76,7 +75,7 @@ pub(super) async fn forward(
     publisher: &mut Publisher,
     cues: &mut mpsc::Receiver<PlacedCue>,
     clock: Clock,
-) -> Result<Infallible, PushError> {
+) -> Result<!, PushError> {
     let mut inputs: Vec<Input> = Vec::new();
     let mut sent = SentEvents::default();
     while cues.try_recv().is_ok() {}

@@ -2,7 +2,6 @@
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 use crate::config::Backups;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -126,7 +125,7 @@ impl Switch {
             let role = if self.role == IngestRole::Main { "main" } else { "backup" };
             tracing::info!(%stream, role, "a publisher that stood by is on air");
             metrics::counter!("headwater_ingest_switches_total", "role" => role).increment(1);
-            let ended: Result<Infallible, _> =
+            let ended: Result<!, _> =
                 forward((&self.source, from), &mut publisher, &mut self.cues, list.context.clock)
                     .await;
             match ended {

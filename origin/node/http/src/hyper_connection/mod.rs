@@ -11,7 +11,6 @@ mod streams;
 mod tests;
 mod wakeups;
 
-use std::convert::Infallible;
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
@@ -106,7 +105,7 @@ async fn serve_requests<S: Service, T: AsyncRead + Records + Send + 'static>(
             if answer.status() == StatusCode::SWITCHING_PROTOCOLS {
                 in_flight.never_end();
             }
-            Ok::<_, Infallible>(answer.map(|content| match content {
+            Ok::<_, !>(answer.map(|content| match content {
                 Content::Media(body) if is_http2 => {
                     ResponseBody::media(body.rope().clone(), bodies.guard(in_flight))
                 }

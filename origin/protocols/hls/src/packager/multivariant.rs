@@ -208,7 +208,7 @@ fn groups<'a>(audio: &[&'a Labelled]) -> Vec<Group<'a>> {
     };
     let (aac, opus) = (of("aac"), of("opus"));
     let lacks = opus.1.len() < aac.1.len();
-    let listed = [Some(aac), Some(opus).filter(|_| !lacks)];
+    let listed = [Some(aac), (!lacks).then_some(opus)];
     listed.into_iter().flatten().filter(|(_, members)| !members.is_empty()).collect()
 }
 

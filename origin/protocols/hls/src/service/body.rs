@@ -1,6 +1,5 @@
 //! A response body of shared bytes.
 
-use std::convert::Infallible;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
@@ -32,12 +31,12 @@ impl HlsBody {
 
 impl Body for HlsBody {
     type Data = Bytes;
-    type Error = Infallible;
+    type Error = !;
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
         _: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+    ) -> Poll<Option<Result<Frame<Bytes>, !>>> {
         let piece = self.rope.pieces().get(self.next).cloned();
         if let Some(piece) = &piece {
             self.next += 1;

@@ -120,8 +120,8 @@ impl Data<'_> {
 
 fn header(words: [u32; 4]) -> [u8; HEADER_BYTES] {
     let mut bytes = [0; HEADER_BYTES];
-    for (target, word) in bytes.chunks_exact_mut(4).zip(words) {
-        target.copy_from_slice(&word.to_be_bytes());
+    for (target, word) in bytes.as_chunks_mut().0.iter_mut().zip(words) {
+        *target = word.to_be_bytes();
     }
     bytes
 }

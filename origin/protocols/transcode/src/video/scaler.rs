@@ -80,8 +80,8 @@ fn transposed(mut block: Block) -> Block {
         let before = block;
         for line in 0..LANES / 2 {
             let (upper, lower) = (before[line], before[line + LANES / 2]);
-            block[2 * line] = u8x16::unpack_low(upper, lower);
-            block[2 * line + 1] = u8x16::unpack_high(upper, lower);
+            block[2 * line] = u8x16::interleave_low(upper, lower);
+            block[2 * line + 1] = u8x16::interleave_high(upper, lower);
         }
     }
     block
@@ -109,7 +109,7 @@ impl<'a> Source<'a> {
             None => &self.plane[at..][..RUN_SAMPLES],
             Some(at) => &self.tail[at..][..RUN_SAMPLES],
         };
-        run.as_chunks().0.iter().map(|lanes| u8x16::new(*lanes))
+        run.as_chunks().0.iter().map(|lanes| u8x16::from_array(*lanes))
     }
 }
 
@@ -138,7 +138,8 @@ impl PlaneScaler {
         let (width, mut block) = (self.horizontal.len().max(1), Block::default());
         for (band, vertical) in target.chunks_mut(width * LANES).zip(self.vertical.chunks(LANES)) {
             for (line, Taps { first, weights }) in vertical.iter().enumerate() {
-                for (index, blocks) in self.columns.chunks_exact_mut(RUN).enumerate() {
+                for (index, blocks) in self.columns.as_chunks_mut::<RUN>().0.iter_mut().enumerate()
+                {
                     let starts = (*first..).map(|row| row * self.from_width + index * RUN_SAMPLES);
                     let run = blend::<RUN>(weights, starts.map(|at| source.run_at(at)));
                     blocks.iter_mut().zip(run).for_each(|(block, lanes)| block[line] = lanes);

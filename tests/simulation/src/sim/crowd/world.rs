@@ -195,7 +195,7 @@ impl World {
 
     /// Each owner's sweep extends all reservations that are due, in one command.
     async fn extend(self: Arc<Self>, streams: Vec<(StreamName, u64)>) {
-        for sweep in 0.. {
+        for sweep in 0..usize::MAX {
             sleep(SWEEP_INTERVAL).await;
             let extension = |(stream, _): &(StreamName, u64)| Extension {
                 stream: stream.clone(),

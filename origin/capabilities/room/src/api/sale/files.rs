@@ -104,7 +104,7 @@ pub(super) async fn read<B, T: Send + 'static>(
 
 /// Refuses rows that do not fit into one operation.
 pub(super) fn check_size(rows: &impl Serialize) -> Result<(), Refused> {
-    let bytes = postcard::to_stdvec(rows).map_err(Refused::unavailable)?;
+    let bytes = postcard::to_vec(rows).map_err(Refused::unavailable)?;
     if bytes.len() <= ROWS_BYTES_MAX {
         return Ok(());
     }

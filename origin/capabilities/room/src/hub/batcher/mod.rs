@@ -165,5 +165,5 @@ impl<T, R> ByOrigin<T, R> {
 /// What an item takes in a call.
 pub(super) fn size_of(item: &impl serde::Serialize) -> usize {
     // One that cannot be encoded fails with its call.
-    postcard::experimental::serialized_size(item).unwrap_or(0)
+    postcard::serialized_size(item).unwrap_or(0)
 }

@@ -108,7 +108,7 @@ impl Decisions {
         key: Option<&str>,
         action: Action,
     ) -> Decided {
-        let asked = Hash::of(&postcard::to_stdvec(&action).map_err(Refused::unavailable)?);
+        let asked = Hash::of(&postcard::to_vec(&action).map_err(Refused::unavailable)?);
         let id = key.map_or_else(random_id, |key| Ok(format!("{asked}{key}")))?;
         self.submit(Operation { room: room.to_string(), subject: String::new(), id, action }).await
     }

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 
 use super::{Query, earlier};
 use crate::entry::Hash;
-use crate::hub::{Hub, random_id};
+use crate::hub::{Failure, Hub, random_id};
 use crate::message::Refused;
 use crate::rules::{Operation, SaleAction, SaleRefusal, SaleRequest};
 use crate::signature::Signed;
@@ -116,8 +116,8 @@ impl Clerk {
 }
 
 /// Tells one catalogue from another. For one that a released node can send, it is the same as there.
-fn digest_of(lots: &[Listing]) -> postcard::Result<u64> {
-    let by_position = postcard::to_stdvec(lots)?;
+fn digest_of(lots: &[Listing]) -> Result<u64, Failure> {
+    let by_position = postcard::to_vec(lots)?;
     if postcard::from_bytes::<Vec<Listing>>(&by_position)? == lots {
         return Ok(Hash::of(&by_position).short());
     }

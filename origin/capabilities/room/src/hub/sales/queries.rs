@@ -73,7 +73,7 @@ impl Queries {
 
     /// What every listener gets for a query.
     pub(crate) async fn ask_public(&self, room: &StreamName, query: &Query) -> PublicAnswer {
-        let key = (room.clone(), postcard::to_stdvec(query).map_err(unavailable)?);
+        let key = (room.clone(), postcard::to_vec(query).map_err(unavailable)?);
         let read = async {
             let _call = self.public_calls.acquire().await;
             let text = self.ask_for_text(room, query, &[]).await?;

@@ -324,14 +324,14 @@ impl Node for TestNode {
             let process = shared.running.get(&node).filter(|_| !shared.silent.contains(&node));
             (Arc::clone(&process.ok_or("no answer")?.hub), shared.older.contains(&node))
         };
-        let last_released = postcard::to_stdvec(&Call::Introduction(name("a"))).unwrap()[0];
+        let last_released = postcard::to_vec(&Call::Introduction(name("a"))).unwrap()[0];
         let is_too_new = self.world.shared.lock().has_first_rules_only
             && matches!(postcard::from_bytes(&call), Ok(Call::Decide(batch))
                 if batch.iter().any(Operation::needs_newest_rules));
-        let is_for_crowds = call[0] > postcard::to_stdvec(&Call::Keys).unwrap()[0];
+        let is_for_crowds = call[0] > postcard::to_vec(&Call::Keys).unwrap()[0];
         let lacks_it = is_for_crowds && self.world.shared.lock().without_crowds.contains(&node);
         if is_older && call[0] > last_released || is_too_new || lacks_it {
-            return Ok(postcard::to_stdvec(&Err::<(), _>(NOT_UNDERSTOOD)).unwrap());
+            return Ok(postcard::to_vec(&Err::<(), _>(NOT_UNDERSTOOD)).unwrap());
         }
         let answer = hub.answer(&call).await;
         assert!(call.len().max(answer.len()) < 1 << 20, "too large for the cluster's messages");

@@ -149,7 +149,7 @@ async fn an_uninvolved_relay_gets_no_secret_by_any_call() {
         ask_as_bob(Query::Unseal(sealed)),
     ];
     for call in calls {
-        all.extend(world.hub(1).answer(&postcard::to_stdvec(&call).unwrap()).await);
+        all.extend(world.hub(1).answer(&postcard::to_vec(&call).unwrap()).await);
     }
     let (paddle, identity) = (Some("ann".into()), Identity::default());
     let confide = Query::Confide { paddle, as_clerk: true, seq: 0, identity };
@@ -369,10 +369,8 @@ async fn older_nodes_get_plain_bids_and_no_part_in_a_sale() {
         let action = Action::Bid { lot: lot.into(), amount: 100, shown: None };
         let operation =
             Operation { room: ROOM.into(), subject: "ann".into(), id: lot.into(), action };
-        let answer = world
-            .hub(1)
-            .answer(&postcard::to_stdvec(&Call::Commit(vec![operation])).unwrap())
-            .await;
+        let answer =
+            world.hub(1).answer(&postcard::to_vec(&Call::Commit(vec![operation])).unwrap()).await;
         let receipts: Result<Vec<Receipt>, String> = postcard::from_bytes(&answer).unwrap();
         assert_eq!(receipts.is_ok(), is_taken, "{receipts:?}");
     }

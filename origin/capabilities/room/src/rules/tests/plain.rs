@@ -121,7 +121,7 @@ proptest! {
                 rooms.leader_changed();
             }
             let batch: Vec<_> = bids.iter().map(|(subject, id, amount)| bid(&subject.to_string(), *id, *amount)).collect();
-            let mut restarted: Rooms = postcard::from_bytes(&postcard::to_stdvec(&rooms).unwrap()).unwrap();
+            let mut restarted: Rooms = postcard::from_bytes(&postcard::to_vec(&rooms).unwrap()).unwrap();
             let (applied, lines) = rooms.apply(time, &batch);
             prop_assert_eq!(&restarted.apply(time, &batch).1, &lines);
             for (operation, receipt) in batch.into_iter().zip(applied.receipts) {

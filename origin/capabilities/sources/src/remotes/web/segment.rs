@@ -277,8 +277,8 @@ fn audio_frame(format: StreamFormat, data: &[u8]) -> Option<(usize, i64, ClockRa
         let header = SourceHeader::parse(format, data).ok()?;
         (header.frame_bytes(), header.length())
     };
-    Some((bytes, samples.into(), ClockRate::new(rate)?))
-        .filter(|_| (1..=data.len()).contains(&bytes))
+    let rate = ClockRate::new(rate)?;
+    (1..=data.len()).contains(&bytes).then_some((bytes, samples.into(), rate))
 }
 
 /// Times by which to sort a segment's payloads, so that each track keeps its order.

@@ -101,7 +101,7 @@ impl Script {
 
     pub(super) async fn query(&mut self, query: Query) {
         let call = Call::Sale { room: name(ROOM), query, proof: b"clerk".to_vec() };
-        let call = postcard::to_stdvec(&call).unwrap();
+        let call = postcard::to_vec(&call).unwrap();
         let answer = self.world.hub(1).answer(&call).await;
         type Answer = Result<Result<String, crate::message::Refused>, String>;
         self.bytes.push(format!("call {}", hex(&call)));
@@ -109,7 +109,7 @@ impl Script {
     }
 
     pub(super) async fn call(&mut self, node: u64, call: Call) {
-        let call = postcard::to_stdvec(&call).unwrap();
+        let call = postcard::to_vec(&call).unwrap();
         let answer = self.world.hub(node).answer(&call).await;
         self.bytes.push(format!("call {} gives {}", hex(&call), Hash::of(&answer)));
     }
