@@ -450,6 +450,7 @@ impl Inner {
             Mode::Relay(upstream) => return upstream.leadership(),
         };
         let me = self.identity.node();
+        let has_stopped = crate::raft::failure(raft).is_some();
         let metrics = raft.metrics();
         let metrics = metrics.borrow_watched();
         let voters: Vec<NodeId> = metrics.membership_config.voter_ids().collect();
@@ -457,7 +458,7 @@ impl Inner {
         let quorum = match leader {
             None => false,
             // A stopped Raft keeps reporting its last leader.
-            Some(_) if metrics.running_state.is_err() => false,
+            Some(_) if has_stopped => false,
             Some(leader) if leader == me => {
                 let acked = metrics.last_quorum_acked;
                 let lease = self.lease();
@@ -477,9 +478,7 @@ impl Inner {
 
     /// Why Raft has stopped, if it has.
     fn raft_failure(&self) -> Option<String> {
-        let metrics = self.raft()?.metrics();
-        let metrics = metrics.borrow_watched();
-        metrics.running_state.as_ref().err().map(ToString::to_string)
+        crate::raft::failure(self.raft()?).map(|fatal| fatal.to_string())
     }
 
     fn set_fault(&self, fault: Option<Fault>) {

@@ -4,10 +4,14 @@
 #![allow(deprecated)]
 
 use bytes::Bytes;
+use futures_util::FutureExt as _;
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::errors::Fatal;
 use serde::{Deserialize, Serialize};
 
 use crate::command::{Answer, Command};
 use crate::id::NodeId;
+use crate::store::StateMachine;
 
 /// The address of a voter or learner, replicated with the membership.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -43,6 +47,19 @@ pub fn safe_config() -> openraft::Config {
         enable_pre_vote: Some(true),
         ..openraft::Config::default()
     }
+}
+
+/// Why Raft has stopped, if it has.
+#[doc(hidden)]
+#[must_use]
+pub fn failure(raft: &openraft::Raft<TypeConfig, StateMachine>) -> Option<Fatal<TypeConfig>> {
+    // A panic is not reported in the metrics. It only closes their channel.
+    let mut metrics = raft.metrics();
+    drop(metrics.borrow_and_update());
+    let next = tokio::task::unconstrained(metrics.changed()).now_or_never();
+    let is_closed = matches!(next, Some(Err(_)));
+    let reported = metrics.borrow_watched().running_state.clone().err();
+    reported.or(is_closed.then_some(Fatal::Panicked))
 }
 
 /// Snapshot bytes, as written by `state::Directory::encode`.

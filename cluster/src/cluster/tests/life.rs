@@ -90,6 +90,21 @@ async fn three_nodes_join_by_tokens_and_go_on_when_their_leader_leaves() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_whose_raft_panics_says_so_and_the_others_go_on() {
+    let nodes = Nodes::open(3).await;
+    let at = nodes.leader().await;
+    let (broken, other) = (&nodes.clusters[at], &nodes.clusters[(at + 1) % 3]);
+    assert_eq!(broken.inner.raft_failure(), None);
+    let raft = broken.inner.raft().unwrap();
+    raft.external_request(|_| panic!("planted by the test")).await.unwrap();
+    let stopped = Some(Fault::Stopped("panicked".into()));
+    until("it has noticed", || *broken.fault().borrow() == stopped).await;
+    assert!(!broken.inner.leadership(Instant::now()).quorum);
+    other.claim(claim_request(other, "after/1")).await.unwrap();
+    nodes.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_restarts_is_taken_back_at_another_address() {
     let mut nodes = Nodes::open(3).await;
     let last = nodes.clusters.pop().unwrap();

@@ -265,6 +265,8 @@ impl Chaos {
                     };
                     granted = session.claim(true).await.is_some();
                 }
+                // A claim may fail in no time, and then the deadline would never come.
+                tokio::time::sleep(STEP).await;
                 self.world.check();
                 self.world.ledger.lock().result()?;
             }

@@ -17,6 +17,7 @@ use super::node::{Owned, SimNode};
 use headwater_cluster::claim::Progress;
 use headwater_cluster::command::{Answer, Command};
 use headwater_cluster::id::{NodeId, WallTime};
+use headwater_cluster::raft::failure;
 use headwater_cluster::view::View;
 
 pub(super) struct World {
@@ -191,7 +192,7 @@ impl World {
         let mut ledger = self.ledger.lock();
         for node in nodes.values_mut() {
             let Some(running) = &mut node.running else { continue };
-            if let Err(fatal) = &running.raft.metrics().borrow_watched().running_state {
+            if let Some(fatal) = failure(&running.raft) {
                 ledger.fail(format!("node {} stopped by itself: {fatal}", node.id));
             }
             let view = running.view.borrow().clone();
