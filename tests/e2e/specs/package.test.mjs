@@ -67,7 +67,7 @@ test('the package and the node’s types pass strict TypeScript, with typed even
   ]) {
     run(
       'npx',
-      ...`tsc --strict --noEmit --target es2022 --module ${module} --moduleResolution ${resolution} typed.ts`.split(
+      ...`tsc --ignoreConfig --strict --noEmit --target es2022 --module ${module} --moduleResolution ${resolution} typed.ts`.split(
         ' ',
       ),
     );
