@@ -129,3 +129,45 @@ for (const [name, start] of Object.entries(HOLDERS)) {
     assert.equal(inUse(), 'fresher');
   });
 }
+
+/** A pass whose renewal is under way, at a node that takes only the pass `fresh`. */
+function renewingPass(t) {
+  t.mock.method(console, 'warn', () => {});
+  const token = new Token('old');
+  const pass = new Pass();
+  const playlist = Promise.withResolvers();
+  pass.follow(token, () => playlist.promise, t.signal);
+  token.replace('fresh');
+  const asked = [];
+  const get = (path) =>
+    pass.send(path, async (current) => {
+      asked.push(current);
+      if (!current.includes('~fresh')) throw new NodeError(403, '', 'too many sessions', null);
+      return 'media';
+    });
+  return { playlist, asked, get };
+}
+
+test('a request that is refused while its pass is being replaced is sent again with the new one', async (t) => {
+  const { playlist, asked, get } = renewingPass(t);
+  const answer = get('-/~old/1.m4s');
+  await settle();
+  playlist.resolve('-/~fresh/index.m3u8');
+  assert.equal(await answer, 'media');
+  assert.deepEqual(asked, ['-/~old/1.m4s', '-/~fresh/1.m4s']);
+});
+
+for (const status of [403, 503]) {
+  test(`a refusal stands if the request for a new pass gets ${status}`, async (t) => {
+    const { playlist, asked, get } = renewingPass(t);
+    const answer = get('-/~old/1.m4s');
+    await settle();
+    playlist.reject(new NodeError(status, '', 'it has failed', null));
+    await assert.rejects(answer, /too many sessions/);
+    assert.deepEqual(asked, ['-/~old/1.m4s']);
+  });
+}
+
+test('a refused request without a pass waits for none', async (t) => {
+  await assert.rejects(renewingPass(t).get('index.m3u8'), /too many sessions/);
+});

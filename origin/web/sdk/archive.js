@@ -179,6 +179,6 @@ export class Archive {
    */
   async #get(path, signal) {
     const until = firstOf([signal, AbortSignal.timeout(ARCHIVE_TIMEOUT_MS)]);
-    return readBody(await this.#route.request(this.#pass.apply(path), { signal: until }));
+    return readBody(await this.#pass.send(path, (current) => this.#route.request(current, { signal: until })));
   }
 }

@@ -96,9 +96,11 @@ export class Downloads {
     const search = Object.entries(query)
       .map(([key, value]) => `${key}=${encodeURIComponent(value ?? '')}`)
       .join('&');
-    const response = await route.request(`/hls/${stream}/${this.#pass.apply(path)}${search && `?${search}`}`, {
-      signal: firstOf([signal, AbortSignal.timeout(this.#timeoutMs)]),
-    });
+    const response = await this.#pass.send(path, (current) =>
+      route.request(`/hls/${stream}/${current}${search && `?${search}`}`, {
+        signal: firstOf([signal, AbortSignal.timeout(this.#timeoutMs)]),
+      }),
+    );
     const done = route.trackRequest();
     const { body } = response;
     return readBody(response, isMeasured && body ? () => this.#measured(body) : undefined).finally(done);
