@@ -89,12 +89,14 @@ for (const mix of MIXES) {
   });
 
   test(`${mix.name}: a fan at the relay chats and votes; a counted poll needs a new origin`, async (t) => {
+    // The listener must stop before its node does.
+    let heard = null;
+    t.after(() => heard?.stop());
     const { origin, relay } = await startPair(t, mix, { HEADWATER_AUTH__KEYS: `[{secret="${SECRET}"}]` });
     const poll = { question: 'Who?', choices: ['Ana', 'Bo'] };
     await must(origin, null, `PUT rooms/${STREAM}/-/polls/plain`, poll);
     const fan = new Caller(relay.url, STREAM, { play: STREAM, sub: 'ann', room: ['chat', 'vote'] });
-    const heard = await fan.listen();
-    t.after(heard.stop);
+    heard = await fan.listen();
     assert.equal((await fan.send({ kind: 'chat', text: 'Hello' })).accepted, true);
     assert.equal((await fan.send({ kind: 'vote', poll: 'plain', choice: 1 })).accepted, true);
     const hears = (check) => heard.messages().some(check);
