@@ -29,7 +29,7 @@ run_scripts() {
 
 describe runner '' '5 s' 'Tests tests/run itself, that tests/concerns/table.mjs is complete, and the paths into the manual.'
 run_runner() {
-  step runner test_scripts tests/door/tests concerns manual-links steps
+  step runner test_scripts tests/door/tests concerns install manual-links steps
 }
 
 # clippy WRAPPER SELECTION…
