@@ -1,5 +1,9 @@
 //! A host that takes a poll over collects its ballots from all nodes.
+//!
+//! A host that was replaced without knowing may have counted another ballot of a voter, and kept it,
+//! though no second node took it. So of a voter's ballots, the one of the newest term holds.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
@@ -7,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::PollId;
-use super::ballot_box::{BallotBox, PAGE_MAX};
+use super::ballot_box::{BallotBox, Counted, PAGE_MAX, Page};
 use crate::host::{Ballot, Tally};
 use crate::hub::calls::{Call, ask};
 use crate::hub::{Failure, Node};
@@ -23,7 +27,7 @@ pub(super) async fn collect(
     node: &dyn Node,
     own: &BallotBox,
     poll: &PollId,
-    tally: Tally,
+    mut tally: Tally,
 ) -> Tally {
     let recount = Recount {
         node,
@@ -31,10 +35,17 @@ pub(super) async fn collect(
         poll,
         term: tally.term,
         deadline: Instant::now() + PATIENCE,
-        tally: Mutex::new(tally),
+        by_voter: Mutex::default(),
     };
     stream::iter(node.nodes()).for_each_concurrent(NODES_MAX, |from| recount.add_all(from)).await;
-    recount.tally.into_inner()
+    for (number, (voter, Counted { mark, .. })) in (1..).zip(recount.by_voter.into_inner()) {
+        // It refuses only a voter beyond the poll's limit.
+        let _ = tally.count(Ballot { voter, mark });
+        if number % PAGE_MAX == 0 {
+            tokio::task::yield_now().await;
+        }
+    }
+    tally
 }
 
 struct Recount<'a> {
@@ -43,7 +54,7 @@ struct Recount<'a> {
     poll: &'a PollId,
     term: u64,
     deadline: Instant,
-    tally: Mutex<Tally>,
+    by_voter: Mutex<BTreeMap<u64, Counted>>,
 }
 
 impl Recount<'_> {
@@ -53,7 +64,7 @@ impl Recount<'_> {
             match self.page(from, after).await {
                 Ok(page) => {
                     self.add(&page);
-                    after = page.get(PAGE_MAX - 1).map(|last| last.voter);
+                    after = page.get(PAGE_MAX - 1).map(|(voter, _)| *voter);
                     if after.is_none() {
                         return;
                     }
@@ -75,7 +86,7 @@ impl Recount<'_> {
         self.node.nodes().contains(&node)
     }
 
-    async fn page(&self, from: u64, after: Option<u64>) -> Result<Vec<Ballot>, Failure> {
+    async fn page(&self, from: u64, after: Option<u64>) -> Result<Page, Failure> {
         if from == self.node.id() {
             return Ok(self.own.page(self.poll, self.term, after));
         }
@@ -83,11 +94,13 @@ impl Recount<'_> {
         ask(self.node, Some(from), &call).await
     }
 
-    fn add(&self, page: &[Ballot]) {
-        let mut tally = self.tally.lock();
-        for ballot in page {
-            // Two nodes may have the same voter, who then counts once.
-            let _ = tally.count(*ballot);
+    fn add(&self, page: &Page) {
+        let mut by_voter = self.by_voter.lock();
+        for (voter, counted) in page {
+            let newest = by_voter.entry(*voter).or_insert(*counted);
+            if counted.term > newest.term {
+                *newest = *counted;
+            }
         }
     }
 }

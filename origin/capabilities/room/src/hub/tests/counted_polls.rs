@@ -142,6 +142,28 @@ async fn a_vote_is_not_accepted_until_two_nodes_have_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_ballot_that_only_a_replaced_host_has_displaces_no_accepted_vote() {
+    for last_host in 1..=3 {
+        let (world, _listener) = with_poll().await;
+        vote(&world, RELAY, 0, "a", 0).await;
+        // The first host is cut off: it counts a ballot, and finds no second node for it.
+        world.shared.lock().silent = [1, 2, 3].into();
+        assert_eq!(vote(&world, 1, 1, "lost", 1).await["kind"], "error");
+        world.shared.lock().silent = [1].into();
+        world.shared.lock().host = Some(2);
+        pass(20.0).await;
+        world.shared.lock().silent.clear();
+        assert_eq!(vote(&world, RELAY, 1, "accepted", 0).await["accepted"], true);
+
+        world.shared.lock().host = Some(last_host);
+        assert_eq!(vote(&world, 1, 1, "lost", 1).await["reason"], "already-voted");
+        assert_eq!(vote(&world, RELAY, 1, "accepted", 0).await["accepted"], true);
+        world.perform(ROOM, close()).await;
+        assert_eq!(sums(&world, 2).await, json!([2, 0]));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn without_a_quorum_no_count_begins_and_a_closing_can_be_repeated() {
     let (world, _listener) = with_poll().await;
     let ((), first) = tokio::join!(biased; world.lose_quorum(12.0), vote(&world, RELAY, 1, "a", 0));
