@@ -158,6 +158,11 @@ impl SaleLot {
         self.is_open() && self.listing.closes_at.is_some_and(|end| end <= time)
     }
 
+    /// Whether it is open until a planned time, and not under the clerk's countdown.
+    pub(super) fn is_timed(&self) -> bool {
+        self.is_open() && self.listing.closes_at.is_some() && self.countdown.is_none()
+    }
+
     pub(super) fn require_open(&self) -> Result<(), Refusal> {
         match self.state() {
             LotState::Waiting => Err(Refusal::NotOpen),

@@ -215,6 +215,7 @@ impl Sale {
         let lot = self.lots.get_mut(name).ok_or(Refusal::NotFound)?;
         let leader = lot.leader().map(str::to_owned);
         let outcome = lot.outcome;
+        let was_timed = lot.is_timed();
         lot.obey(command, &self.terms, self.rules, journal.time)?;
         let seq = journal.lot(command, lot, &self.terms, self.rules);
         lot.revision = seq;
@@ -226,19 +227,22 @@ impl Sale {
             let new_leader = lot.leader().map(str::to_owned);
             leader.iter().chain(&new_leader).for_each(|paddle| self.involve(name, paddle, seq));
         }
-        self.move_current(name, command, seq);
+        self.move_current(name, command, was_timed, seq);
         self.play_round(name, Cause::Clerk, journal);
         Ok(seq)
     }
 
     /// A lot that the clerk opens is the current one. In a timed sale that is the next to close.
-    fn move_current(&mut self, name: &str, command: &LotCommand, seq: u64) {
+    fn move_current(&mut self, name: &str, command: &LotCommand, was_timed: bool, seq: u64) {
         let current = self.current.as_ref().and_then(|name| self.lots.get(name));
+        let was_current = self.current.as_deref() == Some(name);
         let next = match command {
             LotCommand::Open | LotCommand::Reopen => Some(name),
             _ if current.is_some_and(SaleLot::is_open) => None,
             LotCommand::Start => Some(name),
             LotCommand::End => self.next_to_close(),
+            // The clerk has closed it before its time. Origins must agree, and older ones stay on it.
+            _ if was_current && was_timed && self.rules != Rules::First => self.next_to_close(),
             _ => None,
         };
         if let Some(next) = next {

@@ -157,6 +157,31 @@ fn a_lot_that_was_opened_by_mistake_waits_again_with_its_maximums_and_its_time()
 }
 
 #[test]
+fn a_timed_lot_that_the_clerk_closes_early_leaves_the_next_to_close_as_the_current_one() {
+    let current_after = |has_newest_rules, first: Listing, command: &LotCommand| {
+        let lots = vec![first, timed("2", 90_000), timed("3", 70_000)];
+        let room = &mut Saleroom::with(has_newest_rules, terms(), lots);
+        for lot in ["1", "2", "3"] {
+            room.on_lot(lot, Start).unwrap();
+        }
+        room.bid("1", "ann", Online, 100).unwrap();
+        match command {
+            Close { .. } => room.hammer("1").unwrap(),
+            _ => room.on_lot("1", command.clone()).unwrap(),
+        };
+        room.replayed();
+        room.sale.view().current.unwrap()
+    };
+    for command in [Close { seen: None, buyer: None }, Pass { seen: None }, Withdraw] {
+        assert_eq!(current_after(true, timed("1", 60_000), &command), "3", "{command:?}");
+        assert_eq!(current_after(false, timed("1", 60_000), &command), "1", "by the first rules");
+        let under_the_hammer = Listing { closes_at: None, ..timed("1", 0) };
+        assert_eq!(current_after(true, under_the_hammer, &command), "1", "its result stays shown");
+    }
+    assert_eq!(current_after(true, timed("1", 60_000), &Warn), "1");
+}
+
+#[test]
 fn only_the_bidder_cancels_a_maximum_and_only_on_a_waiting_lot() {
     let room = &mut Saleroom::newest(terms(), vec![listing("1"), listing("2")]);
     let cancel = |lot: &str, account: &str| {
