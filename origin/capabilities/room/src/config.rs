@@ -20,7 +20,7 @@ section! {
         /// Memory for the recent messages of all rooms. Beyond it the longest histories are shortened.
         history: ByteSize = ByteSize::mib(256);
         /// Size of the catalogues of all sales, each lot counting as its texts and 700 bytes. Beyond it no
-        /// catalogue is taken. An origin needs four times as much memory.
+        /// catalogue is taken. An origin needs four times as much memory. Set it alike on all origins.
         catalogues: ByteSize = ByteSize::mib(2_048);
         /// Messages per second and subject, each for bids and votes, for chat, for reactions, and for reads
         /// of a sale's catalogue and log; ten seconds' worth may come at once. 0: no limit.

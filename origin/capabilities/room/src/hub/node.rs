@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use async_trait::async_trait;
 use headwater_media::StreamName;
 
+use crate::message::Denial;
+
 /// `[rooms]`.
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
@@ -36,6 +38,16 @@ pub struct Limits {
     pub chat_rate: u32,
     /// Size of all sales' catalogues, beyond which no further one is taken.
     pub catalogue_bytes: usize,
+}
+
+impl Limits {
+    /// Refuses a further catalogue once those of all sales, of `bytes` together, have reached the limit.
+    pub(crate) fn admit_catalogue(&self, bytes: usize) -> Result<(), Denial> {
+        if bytes >= self.catalogue_bytes {
+            return Err(Denial::CataloguesFull(self.catalogue_bytes));
+        }
+        Ok(())
+    }
 }
 
 impl Default for Limits {

@@ -11,7 +11,7 @@ use super::{Decided, decide_admitted, older};
 use crate::Replica;
 use crate::hub::logs::Health;
 use crate::hub::{Failure, Node, count_refusal};
-use crate::message::{Denial, Refused};
+use crate::message::Refused;
 use crate::replica::{Defect, Supplement};
 use crate::rules::{Action, Applied, Batch, Note, Operation, Receipt, SaleRequest};
 use crate::secret::Secret;
@@ -104,7 +104,7 @@ impl Committer {
     /// must be closed before it is deleted.
     fn admit(&self, batch: Vec<Operation>) -> Vec<Result<Operation, Refused>> {
         let is_backlogged = self.health.is_backlogged() || self.health.is_cluster_backlogged();
-        let catalogues_max = self.node.limits().catalogue_bytes;
+        let limits = self.node.limits();
         let state = self.replica.state();
         let admit = |operation: Operation| {
             if operation.action.is_closing() {
@@ -118,9 +118,9 @@ impl Committer {
                 return Err(Refused::unavailable(Failure::Backlogged));
             }
             let lists_lots = operation.action.of_sale().is_some_and(|it| it.request.lists_lots());
-            if lists_lots && state.rooms.catalogue_bytes() >= catalogues_max {
-                count_refusal("catalogues");
-                return Err(Denial::CataloguesFull(catalogues_max).into());
+            if lists_lots {
+                let admitted = limits.admit_catalogue(state.rooms.catalogue_bytes());
+                admitted.inspect_err(|_| count_refusal("catalogues"))?;
             }
             Ok(operation)
         };

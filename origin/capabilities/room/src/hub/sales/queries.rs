@@ -202,6 +202,11 @@ impl Queries {
         } else {
             self.node.catch_up().await.map_err(unavailable)?;
         }
+        // A dry run must be refused as the upload would be.
+        if matches!(query, Query::Objections { .. }) {
+            let limits = self.node.limits();
+            limits.admit_catalogue(replica.rooms().catalogue_bytes())?;
+        }
         let found = query.answer(&replica.rooms(), name.as_str(), self.node.now())?;
         found.into_json()
     }

@@ -225,6 +225,10 @@ async fn catalogues_beyond_their_limit_are_refused_by_its_name_until_a_room_is_d
     world.shared.lock().limits.catalogue_bytes = two_lots;
     let refused = sales::clerk(&world, RELAY).list(&[long("3")], false).await.err().unwrap();
     assert!(refused.detail.contains("[rooms] catalogues"), "{refused}");
+    for node in [1, RELAY] {
+        let dry_run = sales::clerk(&world, node).objections(&[long("3")], false).await.unwrap_err();
+        assert_eq!((&dry_run.reason, &dry_run.detail), (&refused.reason, &refused.detail));
+    }
     sales::on_lot(&world, "1", LotCommand::Open).await;
     world.replica(1).rooms().delete(ROOM);
     assert_eq!(size(1), 0);
