@@ -1,6 +1,8 @@
 // 8,000 sales of 200 lots come to an origin while bids go on. Then a second origin joins.
+// Each bid waits for the disk. With TMPDIR=/dev/shm there is none, so what remains is the node's own delay.
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
+import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startNode } from '../e2e/lib/node.mjs';
 import { countOr } from '../e2e/lib/options.mjs';
@@ -17,23 +19,43 @@ const origin = await startNode('crowd-origin', { env });
 await change(origin, 'PUT', 'auction/-/lots/1', {});
 let amount = 0;
 
+const probe = await fs.promises.open(path.join(origin.data, 'probe'), 'w');
+
+/** The floor of a bid: writes one block beside the node's files, and returns how many milliseconds its sync took. */
+async function bareSync() {
+  const start = performance.now();
+  await probe.write(Buffer.alloc(4096), { position: 0 });
+  await probe.datasync();
+  return performance.now() - start;
+}
+
+/** Collects the results of `measure` until `signal` aborts. */
+async function repeat(measure, pauseMs, signal) {
+  const times = [];
+  while (!signal.aborted) {
+    times.push(await measure());
+    if (pauseMs) await sleep(pauseMs);
+  }
+  return times;
+}
+
+const p99AndMost = (times) => [0.99, 1].map((share) => Math.round(percentile(times, share)));
+
 /** Bids until `work` is done. */
 async function bidDuring(what, work, pauseMs = 10) {
-  const times = [];
   const start = performance.now();
-  let isDone = false;
-  const bidding = (async () => {
-    while (!isDone) {
-      times.push(await bid(origin, 'auction', (amount += 1)));
-      if (pauseMs) await sleep(pauseMs);
-    }
-  })();
-  const result = await work().finally(() => (isDone = true));
-  await bidding;
+  const working = new AbortController();
+  const [result, bids, syncs] = await Promise.all([
+    work().finally(() => working.abort()),
+    repeat(() => bid(origin, 'auction', (amount += 1)), pauseMs, working.signal),
+    repeat(bareSync, 10, working.signal),
+  ]);
   const seconds = Math.round((performance.now() - start) / 1000);
-  const [p99, most] = [0.99, 1].map((share) => Math.round(percentile(times, share)));
-  console.log(`syncs of the log so far that took over 50 ms: ${await slowSyncs()}`);
-  goal(`${what} in ${seconds} s; ${times.length} bids meanwhile: p99 ${p99} ms, at most ${most} ms`, most <= 100);
+  const [p99, most] = p99AndMost(bids);
+  const [bareP99, bareMost] = p99AndMost(syncs);
+  goal(`${what} in ${seconds} s; ${bids.length} bids meanwhile: p99 ${p99} ms, at most ${most} ms`, most <= 100);
+  console.log(`  bare syncs on the same disk: p99 ${bareP99} ms, at most ${bareMost} ms`);
+  console.log(`  syncs of the log so far that took over 50 ms: ${await slowSyncs()}`);
   return result;
 }
 
@@ -71,4 +93,5 @@ console.log(`it has ${Math.round((await snapshotBytes()) / 2 ** 20)} MiB; memory
 const join = () => startNode('crowd-second', { env, join: origin, readyWithinMs: 600_000 });
 const second = await bidDuring('a second origin is ready', join);
 assert.equal((await second.api(`/api/v1/rooms/house-${SALES - 1}`)).lots.length, 200);
+await probe.close();
 await end(second, origin);
