@@ -108,14 +108,16 @@ pub fn respond(asset: &'static Asset, request: &HeaderMap) -> Response<Bytes> {
             name.trim() == wanted && !refused
         })
     };
-    let compressed = asset.gzip.filter(|_| accepts("gzip"));
+    let brotli = accepts("br").then(|| brotli_copy(asset)).flatten();
+    let gzip = asset.gzip.filter(|_| accepts("gzip"));
+    let compressed = brotli.map(|bytes| ("br", bytes)).or(gzip.map(|bytes| ("gzip", bytes)));
     let fresh = request.get(IF_NONE_MATCH).is_some_and(|tags| {
         let tags = tags.to_str().unwrap_or_default().split(',').map(str::trim);
         tags.into_iter().any(|tag| tag == "*" || tag.trim_start_matches("W/") == asset.etag)
     });
     let body = match compressed {
         _ if fresh => &[][..],
-        Some(gzip) => gzip,
+        Some((_, bytes)) => bytes,
         None => asset.bytes,
     };
     let mut response = Response::new(Bytes::from_static(body));
@@ -143,10 +145,18 @@ pub fn respond(asset: &'static Asset, request: &HeaderMap) -> Response<Bytes> {
         // Browsers load another origin's modules only with CORS.
         headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, http::HeaderValue::from_static("*"));
     }
-    if compressed.is_some() && !fresh {
-        headers.insert(CONTENT_ENCODING, http::HeaderValue::from_static("gzip"));
+    if let Some((coding, _)) = compressed.filter(|_| !fresh) {
+        headers.insert(CONTENT_ENCODING, http::HeaderValue::from_static(coding));
     }
     response
+}
+
+/// Only the player's script has one: every viewer waits for it before the first frame.
+fn brotli_copy(asset: &Asset) -> Option<&'static [u8]> {
+    if asset.path != "headwater.js" {
+        return None;
+    }
+    named("headwater.js.br").map(|copy| copy.bytes)
 }
 
 /// The policy of `/embed/`, which the pages of `ancestors` may frame; all pages if there are none.
@@ -256,6 +266,20 @@ mod tests {
             assert_eq!(response.headers()[REFERRER_POLICY], "no-referrer", "{path}");
             let policy = response.headers()[CONTENT_SECURITY_POLICY].to_str().expect("it is text");
             assert!(policy.ends_with("; form-action 'self'; object-src 'none'"), "{path}");
+        }
+    }
+
+    #[test]
+    fn the_player_is_sent_as_brotli_where_that_is_accepted() {
+        let script = find("/sdk/headwater.js").expect("the player is embedded");
+        let gzip = script.gzip.expect("the player is large enough");
+        let newer = respond(script, &headers(&[("accept-encoding", "gzip, deflate, br")]));
+        assert_eq!(newer.headers()[CONTENT_ENCODING], "br");
+        assert!(newer.body().len() < gzip.len());
+        for accepted in ["gzip, deflate", "gzip, br;q=0"] {
+            let older = respond(script, &headers(&[("accept-encoding", accepted)]));
+            assert_eq!(older.headers()[CONTENT_ENCODING], "gzip", "{accepted}");
+            assert_eq!(older.body().as_ref(), gzip, "{accepted}");
         }
     }
 

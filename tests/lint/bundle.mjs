@@ -1,13 +1,24 @@
-// Bundles the library into the folder that is named. Functions keep their names, so that stack traces can be read.
+// Bundles the library into the folder that is named. Methods and the exported classes keep their names.
 import fs from 'node:fs';
+import { brotliCompressSync, brotliDecompressSync } from 'node:zlib';
 import { build, transform } from 'esbuild';
 import { minify } from 'terser';
+
+const EXPORTED_CLASSES = [
+  'HeadwaterPlayer',
+  'HeadwaterPublisher',
+  'Player',
+  'PlayerError',
+  'Publisher',
+  'PublisherError',
+  'Room',
+];
 
 /** The modules that export only style sheets, which are minified too. */
 const styles = {
   name: 'styles',
   setup(bundler) {
-    bundler.onLoad({ filter: /\/style\.js$/ }, async ({ path }) => {
+    bundler.onLoad({ filter: /[/-]style\.js$/ }, async ({ path }) => {
       const sheets = Object.entries(await import(path)).map(async ([name, css]) => {
         const { code } = await transform(css, { loader: 'css', minify: true });
         return `export const ${name} = ${JSON.stringify(code)};`;
@@ -24,17 +35,26 @@ const { outputFiles } = await build({
   bundle: true,
   format: 'esm',
   charset: 'utf8',
-  minify: true,
-  keepNames: true,
+  target: ['safari16', 'chrome111', 'firefox121'],
+  minifySyntax: true,
+  minifyWhitespace: true,
   logLevel: 'warning',
   write: false,
   plugins: [styles],
 });
 
-// A second pass by terser saves 3 % after gzip: its names compress better, and it joins more statements.
+// terser shortens the names: its own compress better than esbuild's, and it joins more statements.
+const mangle = { reserved: EXPORTED_CLASSES };
 const format = { preamble: '// Headwater. MIT OR Apache-2.0. Generated.' };
 fs.mkdirSync(process.argv[2], { recursive: true });
 for (const { path, text } of outputFiles) {
-  const { code } = await minify(text, { module: true, ecma: 2020, format });
+  const { code } = await minify(text, { module: true, ecma: 2020, mangle, format });
   fs.writeFileSync(path, `${code}\n`);
 }
+
+// Another version of Brotli may write other bytes, so a committed copy of the same script is kept.
+const COMMITTED = 'origin/web/dist/headwater.js.br';
+const script = fs.readFileSync(`${process.argv[2]}/headwater.js`);
+const committed = fs.existsSync(COMMITTED) ? fs.readFileSync(COMMITTED) : null;
+const isCurrent = committed !== null && brotliDecompressSync(committed).equals(script);
+fs.writeFileSync(`${process.argv[2]}/headwater.js.br`, isCurrent ? committed : brotliCompressSync(script));

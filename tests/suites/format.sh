@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # The files that tools write: formatted sources, and the library's bundles and types. `lint` checks them.
 
-SCRIPT_BUNDLES=(origin/web/dist/{headwater,sports,vendors,publisher}.js)
+SCRIPT_BUNDLES=(origin/web/dist/{headwater,sports,vendors,publisher}.js origin/web/dist/headwater.js.br)
 BUNDLES=("${SCRIPT_BUNDLES[@]}" origin/web/sdk/declarations/headwater.d.ts)
 
 describe format '' '30 s' "Formats Rust and JavaScript, and rebuilds the library's bundles and types."

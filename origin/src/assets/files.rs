@@ -20,8 +20,9 @@ const FETCHED: [(&str, &str); 2] = [
 ];
 
 /// The library's bundles and types. They are committed, so that a build needs no npm.
-const LIBRARY: [(&str, &str); 5] = [
+const LIBRARY: [(&str, &str); 6] = [
     ("headwater.js", "dist"),
+    ("headwater.js.br", "dist"),
     ("sports.js", "dist"),
     ("vendors.js", "dist"),
     ("publisher.js", "dist"),
