@@ -43,7 +43,8 @@ const LIBRARY: [&str; 5] =
     ["headwater.js", "sports.js", "vendors.js", "publisher.js", "headwater.d.ts"];
 
 /// Pages that fail over to other nodes, and so must be allowed to connect to them.
-const FAILOVER_PAGES: [&str; 9] = [
+const FAILOVER_PAGES: [&str; 10] = [
+    "check.html",
     "match.html",
     "play.html",
     "stage.html",
@@ -60,8 +61,8 @@ const FAILOVER_POLICY: &str = "default-src 'self'; media-src 'self' blob: http: 
                              form-action 'self'; object-src 'none'";
 
 /// The embedded file for a request path: `/`, `/publish/{stream}`, `/play/{stream}`,
-/// `/embed/{stream}`, `/examples/{page}/{stream}`, `/sdk/{file}` or `/assets/{file}`. Stream names
-/// are not validated here.
+/// `/embed/{stream}`, `/check/{stream}`, `/examples/{page}/{stream}`, `/sdk/{file}` or
+/// `/assets/{file}`. Stream names are not validated here.
 pub fn find(path: &str) -> Option<&'static Asset> {
     let name = match path {
         "/" => "index.html",
@@ -71,6 +72,7 @@ pub fn find(path: &str) -> Option<&'static Asset> {
             ("publish", stream) if !stream.is_empty() => "publish.html",
             ("play", stream) if !stream.is_empty() => "play.html",
             ("embed", stream) if !stream.is_empty() => "embed.html",
+            ("check", stream) if !stream.is_empty() => "check.html",
             ("examples", page) if page.starts_with("auction/") => "auction.html",
             ("examples", page) if page.starts_with("watch/") => "watch.html",
             ("examples", page) if page.starts_with("stage/") => "stage.html",
@@ -188,6 +190,7 @@ mod tests {
             ("/publish/auction/lot-7", "publish.html"),
             ("/play/demo", "play.html"),
             ("/embed/demo", "embed.html"),
+            ("/check/auction/lot-7", "check.html"),
             ("/sdk/headwater.js", "headwater.js"),
             ("/sdk/publisher.js", "publisher.js"),
             ("/sdk/headwater.d.ts", "headwater.d.ts"),

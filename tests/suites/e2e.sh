@@ -3,7 +3,7 @@
 
 # A spec gets the machine to itself, unless it is in one of these lists. These check neither frame rates nor latency,
 # so the two lists run side by side. Those of the second list need little CPU.
-E2E_UNTIMED=(console dash rewind-cluster data manual operations package pages rewind rooms sale sale-bidder
+E2E_UNTIMED=(check console dash rewind-cluster data manual operations package pages rewind rooms sale sale-bidder
   sale-clerk screens studio tutorial vendors)
 E2E_LIGHT=(access api asleep auction-house badlink deploy events https-load openid record recorded reference remotes
   renewal resume sale-api settings settings-outages sources subsamples)

@@ -27,6 +27,7 @@ pub(super) fn router() -> Router<Arc<Site>> {
         .route("/publish/{*stream}", get(stream_page))
         .route("/play/{*stream}", get(stream_page))
         .route("/embed/{*stream}", get(embed))
+        .route("/check/{*stream}", get(stream_page))
         .route("/examples/{*page}", get(page))
         .route("/sdk/headwater.js", get(page))
         .route("/sdk/sports.js", get(page))

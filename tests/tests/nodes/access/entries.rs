@@ -175,7 +175,7 @@ async fn every_entry_answers_each_kind_of_token_as_the_manual_says() {
 }
 
 /// The same for everybody, and nothing about any stream or client.
-const PUBLIC: [&str; 18] = [
+const PUBLIC: [&str; 19] = [
     "/",
     "/recordings",
     "/steering.json",
@@ -186,6 +186,7 @@ const PUBLIC: [&str; 18] = [
     "/api/v1/openapi.json",
     "/play/{*stream}",
     "/embed/{*stream}",
+    "/check/{*stream}",
     "/examples/{*page}",
     "/sdk/headwater.js",
     "/sdk/sports.js",
