@@ -162,7 +162,7 @@ setup_specs() {
       matrix) need_players ;;
       monetize) need_python_peers && need_gstreamer ;;
       operations) need_otlp ;;
-      package) install_react_example ;;
+      package) install_react_example && install_react_18 ;;
       record | vendors) need_python_peers ;;
       settings | sources) need_gstreamer ;;
       tutorial) need_apt curl=curl jq=jq ;;
@@ -170,11 +170,24 @@ setup_specs() {
   done
 }
 
+# install_with_library PROJECT PACKAGE…: installs a project's packages, these others, and the packed library.
+install_with_library() {
+  local project=$1 package
+  package=$(npm pack --silent --pack-destination "$project" ./origin/web/sdk) &&
+    npm install --prefix "$project" --silent --no-audit --no-fund --prefer-offline "$project/$package" "${@:2}"
+}
+
 # A fresh copy of the example with the packed library, made here since the tests have no network.
 install_react_example() {
-  local project=$OUT/react package
+  local project=$OUT/react
   rm -rf "$project" && mkdir -p "$project" &&
     cp -r examples/react/{src,index.html,tsconfig.json,package.json,package-lock.json} "$project" &&
-    package=$(npm pack --silent --pack-destination "$project" ./origin/web/sdk) &&
-    npm install --prefix "$project" --silent --no-audit --no-fund --prefer-offline "$project/$package"
+    install_with_library "$project"
+}
+
+# The oldest React that the components support.
+install_react_18() {
+  local project=$OUT/react-18
+  rm -rf "$project" && mkdir -p "$project" &&
+    install_with_library "$project" react@18.3.1 react-dom@18.3.1 @types/react@18.3.33
 }

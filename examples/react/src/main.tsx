@@ -1,9 +1,5 @@
 // Publishes a stream and plays it back. `?src=` names the stream, and `?token=` gives a token for both.
-import '@headwater/player';
-import '@headwater/player/publisher';
-import '@headwater/player/react';
-import type { PlayerState } from '@headwater/player';
-import type { PublisherState } from '@headwater/player/publisher';
+import { HeadwaterPlayer, HeadwaterPublisher, type PlayerState, type PublisherState } from '@headwater/player/react';
 import { StrictMode, useState } from 'react';
 import { createRoot } from 'react-dom/client';
 
@@ -20,12 +16,12 @@ function Studio() {
   return (
     <section aria-label="Studio">
       <h2>Studio: {state}</h2>
-      <headwater-publisher
+      <HeadwaterPublisher
         src={src}
         token={getToken}
         resolution="640x360"
         bitrate={800_000}
-        onstate={({ detail }) => setState(detail.state)}
+        onState={({ detail }) => setState(detail.state)}
       />
     </section>
   );
@@ -37,13 +33,13 @@ function Viewer() {
   return (
     <section aria-label="Viewer">
       <h2>Viewer: {state}</h2>
-      <headwater-player
+      <HeadwaterPlayer
         src={src}
         token={getToken}
         autoplay
         muted
-        onstate={({ detail }) => setState(detail.state)}
-        onlatency={({ detail }) => setLatency(detail.latency)}
+        onState={({ detail }) => setState(detail.state)}
+        onLatency={({ detail }) => setLatency(detail.latency)}
       />
       {state === 'playing' && latency !== null && <p>{latency.toFixed()} ms behind the camera</p>}
     </section>
