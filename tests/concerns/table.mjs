@@ -2,8 +2,8 @@
 // path that fits a file counts. A name with `::` is a module of `tests/tests/nodes`; the others are specs.
 // A spec also concerns the files that it imports, which need no row.
 
-const PLAYER = 'behind drain library loss pages renewal rewind rewind-cluster slow-publisher starts tokens';
-const PUBLISHER = 'layers pages publisher static-screen studio';
+const PLAYER = 'behind drain element library loss pages renewal rewind rewind-cluster slow-publisher starts tokens';
+const PUBLISHER = 'element layers pages publisher static-screen studio';
 const ROOM_PAGES = 'match rooms screens';
 const SALE_PAGES = 'sale-bidder sale-clerk';
 
@@ -99,7 +99,7 @@ export const CONCERNS = {
   'origin/web/sdk/reconnection': PUBLISHER,
   'origin/web/sdk/recorded': 'recorded rewind rewind-cluster',
   'origin/web/sdk/replay': 'match sports',
-  'origin/web/sdk/room': 'match renewal rooms',
+  'origin/web/sdk/room': 'element match renewal rooms',
   'origin/web/sdk/slate': 'monetize',
   'origin/web/sdk/sports': 'match sports',
   'origin/web/sdk/steering': 'operations',
@@ -112,6 +112,7 @@ export const CONCERNS = {
   'docs/': 'manual',
   'docs/access.md': 'manual access::entries::',
   'docs/cdn.md': 'manual access::cache:: cluster::cache::',
+  'docs/embed-player.md': 'element manual',
   'docs/record.md': 'deploy manual',
   'docs/tutorial.md': 'manual tutorial',
   'examples/auction-house/': 'auction-house',

@@ -104,3 +104,17 @@ test('a node that is dead, silent or behind an error page is no successor', asyn
   assert.equal(await successorAmong(clock, [draining, dead, silent, proxied]), null);
   assert.equal(await successorAmong(clock, nodes), ready.url);
 });
+
+test('a path prefix is marked in the address, or is that of the script’s node', () => {
+  const parse = (path, scriptBase) => {
+    const { base, stream } = parseSource(`https://site.example${path}`, 'https://shop.example', scriptBase);
+    return [new URL(base).pathname, stream];
+  };
+  const script = 'https://site.example/hls';
+  assert.deepEqual(parse('/a/b/-/live/cam/'), ['/a/b', 'live/cam']);
+  assert.deepEqual(parse('/hls/live/cam', script), ['/hls', 'live/cam']);
+  assert.deepEqual(parse('/hls/hls/cam/index.m3u8', script), ['/hls', 'cam']);
+  assert.deepEqual(parse('/hls/-/cam', script), ['/hls', 'cam']);
+  assert.deepEqual(parse('/hls2/cam', script), ['/', 'hls2/cam']);
+  assert.deepEqual(parse('/hls/cam', 'https://other.example/hls'), ['/', 'hls/cam']);
+});

@@ -23,12 +23,13 @@ export function guestName() {
 }
 
 /**
- * Puts a player into the page's `#screen`.
+ * Puts a player into the page's `#screen`, whose overlays go into the player.
  * @param {Record<string, string | null>} attributes
  */
 export function addPlayer(attributes) {
   const player = /** @type {HeadwaterPlayer} */ (document.createElement('headwater-player'));
   for (const [name, value] of Object.entries(attributes)) if (value !== null) player.setAttribute(name, value);
+  player.append(...document.querySelectorAll('#screen > [slot]'));
   find('#screen').prepend(player);
   return player;
 }

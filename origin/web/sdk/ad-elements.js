@@ -18,6 +18,7 @@ export class AdElements {
   }
 
   get free() {
+    if (this.#videos.length === 0) this.unlock();
     return this.#videos.find(({ src }) => !src);
   }
 }

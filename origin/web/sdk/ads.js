@@ -27,14 +27,14 @@ export class Ads {
     return showing ? { ...showing.slot.ad, video: showing.video } : null;
   }
 
-  /**
-   * Prepares the elements to play audio: now, and at each of the viewer's gestures until `signal` aborts.
-   * @param {AbortSignal} signal
-   */
-  unlockAudio(signal) {
-    const unlock = () => this.#elements.unlock();
-    unlock();
-    for (const gesture of ['click', 'keydown']) document.addEventListener(gesture, unlock, { capture: true, signal });
+  /** Where the coming ads are loaded from. */
+  get addresses() {
+    return this.#interstitials?.addresses ?? [];
+  }
+
+  /** Prepares the elements to play audio. Call it during a gesture. */
+  unlockAudio() {
+    this.#elements.unlock();
   }
 
   /**

@@ -130,6 +130,11 @@ export class Attempts {
     this.isWaiting = false;
   }
 
+  /** Notes that the node can be reached again. What failed meanwhile is no reason to wait. */
+  afterOutage() {
+    this.#failures = 0;
+  }
+
   /**
    * Moves to another node if that may help, and returns whether it has. After all nodes, the next protocol comes first.
    * @param {unknown} cause

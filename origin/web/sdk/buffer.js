@@ -24,7 +24,9 @@ export function openMediaSource(video, signal) {
   // A managed media source opens only without AirPlay.
   if (!globalThis.MediaSource) video.disableRemotePlayback = true;
   video.src = url;
-  return { source, opened: nextEvent(source, ['sourceopen'], signal).finally(() => URL.revokeObjectURL(url)) };
+  // The source stays closed if the page's policy forbids its address.
+  const settled = Promise.race([nextEvent(source, ['sourceopen'], signal), nextEvent(video, ['error'], signal)]);
+  return { source, opened: settled.finally(() => URL.revokeObjectURL(url)) };
 }
 
 /** @param {HTMLVideoElement} video */

@@ -7,8 +7,9 @@ import { matchLanguage } from './language.js';
 
 /** Of those that overlap in time, the newest are shown. */
 const CAPTIONS_MAX = 3;
+/** What a page's own controls are taken to cover. */
 const CONTROLS_PX = 60;
-/** As browsers draw a line: a share of the video's height. */
+/** As browsers draw a line: a share of the video's shorter side. */
 const LINE = { share: 0.06, leastPx: 16 };
 /** @type {WeakMap<HTMLVideoElement, TextTrack>} */
 const TEXT_TRACKS = new WeakMap();
@@ -32,8 +33,9 @@ export function textAt(history, track, time) {
 /**
  * @param {HTMLVideoElement} video
  * @param {string} text
+ * @param {number} coveredPx the height of the controls at the bottom
  */
-function draw(video, text) {
+function draw(video, text, coveredPx) {
   const track = TEXT_TRACKS.get(video) ?? (text ? video.addTextTrack('captions') : null);
   if (!track) return;
   TEXT_TRACKS.set(video, track);
@@ -41,10 +43,12 @@ function draw(video, text) {
   for (const cue of Array.from(track.cues ?? [])) track.removeCue(cue);
   if (!text) return;
   const cue = new VTTCue(0, 2 ** 40, text.replaceAll('&', '&amp;').replaceAll('<', '&lt;'));
-  const linePx = Math.max(LINE.leastPx, video.offsetHeight * LINE.share);
-  const linesOfControls = Math.ceil(CONTROLS_PX / linePx);
+  const linePx = Math.max(LINE.leastPx, Math.min(video.offsetWidth, video.offsetHeight) * LINE.share);
+  // Captions stay on the video where its element is taller, as on an upright screen.
+  const letterboxPx = (video.offsetHeight - (video.offsetWidth * video.videoHeight) / video.videoWidth) / 2;
+  const linesBelow = Math.max(Math.ceil(coveredPx / linePx), Math.floor(letterboxPx / linePx) || 0);
   // A negative line counts from the bottom.
-  cue.line = -(text.split('\n').length + linesOfControls);
+  cue.line = -(text.split('\n').length + linesBelow);
   track.addCue(cue);
 }
 
@@ -60,6 +64,7 @@ export class Captions {
   #before = '';
   /** @type {{video?: HTMLVideoElement, text: string}} */
   #drawn = { text: '' };
+  #coveredPx = CONTROLS_PX;
   #sports;
 
   /** @param {Sports} sports */
@@ -70,6 +75,13 @@ export class Captions {
   toggle() {
     this.#before = this.chosen ?? this.#before;
     this.#sports.player.captions = this.chosen ? 'off' : this.#before;
+  }
+
+  /** @param {number} coveredPx the height of the controls that are shown at the bottom */
+  keepAbove(coveredPx) {
+    if (coveredPx === this.#coveredPx) return;
+    this.#coveredPx = coveredPx;
+    if (this.#drawn.video) draw(this.#drawn.video, this.#drawn.text, coveredPx);
   }
 
   update() {
@@ -96,8 +108,8 @@ export class Captions {
     const time = player.mediaTime ?? player.time;
     const text = this.chosen && !isBlocked ? textAt(feed.history, this.chosen, time) : '';
     const video = replay.running?.video ?? angles.video;
-    if (this.#drawn.video && this.#drawn.video !== video) draw(this.#drawn.video, '');
-    if (this.#drawn.video !== video || this.#drawn.text !== text) draw(video, text);
+    if (this.#drawn.video && this.#drawn.video !== video) draw(this.#drawn.video, '', 0);
+    if (this.#drawn.video !== video || this.#drawn.text !== text) draw(video, text, this.#coveredPx);
     this.#drawn = { video, text };
     this.#sports.announce('captions', { captions: this.chosen, tracks: this.tracks, text });
   }

@@ -16,6 +16,9 @@ export function create(name, attributes = {}, ...children) {
   return created;
 }
 
+/** @param {string} name its class */
+export const newButton = (name) => create('button', { class: name, type: 'button' });
+
 /** @param {string} shape a path within 24 by 24 */
 export function icon(shape) {
   const [svg, path] = ['svg', 'path'].map((tag) => document.createElementNS('http://www.w3.org/2000/svg', tag));
@@ -69,10 +72,23 @@ export function fillSelect(select, options, chosen) {
  */
 export function attachShadow(host, style) {
   const root = host.attachShadow({ mode: 'open', delegatesFocus: true });
+  addStyle(root, style);
+  return root;
+}
+
+/**
+ * A constructed sheet needs no permission in the page's Content-Security-Policy, but Safari has them only from 16.4.
+ * @param {ShadowRoot} root
+ * @param {string} style
+ */
+export function addStyle(root, style) {
+  if (!root.adoptedStyleSheets) {
+    root.append(create('style', {}, style));
+    return;
+  }
   const sheet = new CSSStyleSheet();
   sheet.replaceSync(style);
-  root.adoptedStyleSheets = [sheet];
-  return root;
+  root.adoptedStyleSheets = [...root.adoptedStyleSheets, sheet];
 }
 
 /**

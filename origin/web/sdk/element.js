@@ -1,6 +1,7 @@
 // `<headwater-player>`: a player with its controls, configured by attributes.
+import { ScreenLock } from './awake.js';
 import { Controls } from './controls.js';
-import { ElementBase, adoptProperties, forwardEvents } from './dom.js';
+import { ElementBase, adoptProperties, create, forwardEvents } from './dom.js';
 import { leaveMediaSession, showInMediaSession } from './media-session.js';
 import { Player } from './player.js';
 import { parseDuration } from './source.js';
@@ -39,6 +40,15 @@ const SETTERS = [
   'texts',
 ];
 
+/** The states in which a viewer watches without touching the screen. */
+const WATCHING = ['playing', 'buffering', 'reconnecting', 'away'];
+
+/**
+ * A text that is the same for equal licence servers. Functions count as equal, since each render writes them anew.
+ * @param {PlayerOptions['drm']} drm
+ */
+const summaryOf = (drm) => JSON.stringify(drm ?? {}, (_, value) => (typeof value === 'function' ? true : value));
+
 const PlayerElementBase = /** @type {new () => Listens<PlayerEvents> & HTMLElement} */ (ElementBase);
 
 export class HeadwaterPlayer extends PlayerElementBase {
@@ -51,6 +61,13 @@ export class HeadwaterPlayer extends PlayerElementBase {
   #isStale = true;
   /** @type {PlayerOptions['drm']} */
   #drm;
+  #drmSummary = summaryOf({});
+  /**
+   * The player's copy, which has the newest functions.
+   * @type {NonNullable<PlayerOptions['drm']>}
+   */
+  #drmInUse = {};
+  #screenLock = new ScreenLock();
   /** @type {TokenSource} */
   #tokenFunction = null;
   /**
@@ -171,7 +188,7 @@ export class HeadwaterPlayer extends PlayerElementBase {
     }
     const isFirst = !this.#tokenFunction;
     this.#tokenFunction = token;
-    if (this.player) this.player.token = token;
+    this.#passToken(token);
     if (isFirst) this.#showPoster();
   }
 
@@ -196,7 +213,14 @@ export class HeadwaterPlayer extends PlayerElementBase {
   }
 
   set drm(drm) {
+    const summary = summaryOf(drm);
     this.#drm = drm;
+    if (summary === this.#drmSummary) {
+      Object.assign(this.#drmInUse, drm);
+      return;
+    }
+    this.#drmSummary = summary;
+    this.#drmInUse = { ...drm };
     this.#isStale = true;
     this.#scheduleUpdate();
   }
@@ -239,6 +263,7 @@ export class HeadwaterPlayer extends PlayerElementBase {
   }
 
   disconnectedCallback() {
+    this.ui.fullscreen.leaveWindow();
     this.#scheduleUpdate();
   }
 
@@ -249,15 +274,25 @@ export class HeadwaterPlayer extends PlayerElementBase {
    */
   attributeChangedCallback(name, before, value) {
     if (name === 'token') this.#tokenFunction = null;
+    const isRepeated = before === value && ['muted', 'quality', 'poster'].includes(name);
+    if (isRepeated) return;
     if (name === 'token' || name === 'poster') queueMicrotask(() => this.#showPoster());
     if (name === 'muted') this.muted = value !== null;
     else if (name === 'quality' && this.player) this.player.quality = this.quality;
     else if (name === 'language' && this.player) this.player.language = value || null;
     else if ((name === 'captions' || name === 'angle') && this.player) this.player[name] = value;
-    else if (name === 'token' && this.player) this.player.token = value || null;
+    else if (name === 'token') this.#passToken(value || null);
     if (!RESTARTING.includes(name) || before === value) return;
     this.#isStale = true;
     this.#scheduleUpdate();
+  }
+
+  /**
+   * A player that is about to be replaced would send the next stream's token, and be refused.
+   * @param {TokenSource} token
+   */
+  #passToken(token) {
+    if (this.player && !this.#isStale) this.player.token = token;
   }
 
   /** Deferred, so that several changes, or a move within the page, cause one restart at most. */
@@ -280,7 +315,10 @@ export class HeadwaterPlayer extends PlayerElementBase {
     this.player = null;
     this.video.removeAttribute('poster');
     this.#isStale = !this.isConnected;
-    if (!this.isConnected || !this.hasAttribute('src')) return;
+    if (!this.isConnected || !this.hasAttribute('src')) {
+      this.ui.attach(null);
+      return;
+    }
     const protocol = this.getAttribute('protocol');
     const player = new Player(this.video, {
       src: this.src,
@@ -294,13 +332,14 @@ export class HeadwaterPlayer extends PlayerElementBase {
       dvr: parseDuration(this.getAttribute('dvr')),
       servers: this.getAttribute('servers')?.split(/[\s,]+/) ?? [],
       cmcd: this.hasAttribute('cmcd'),
-      drm: this.#drm,
+      drm: this.#drm && this.#drmInUse,
     });
     this.player = player;
     this.ui.attach(player);
     forwardEvents(player, this, EVENTS);
     for (const type of ['state', 'time']) player.addEventListener(type, () => this.#showInMediaSession(player));
     player.addEventListener('state', () => this.#showPoster());
+    for (const type of ['state', 'time']) player.addEventListener(type, () => this.#keepScreenOn(player));
     if (wasRunning || this.hasAttribute('autoplay')) player.play();
     if (player.recorded && this.getAttribute('preload') !== 'none') this.#preloadInView();
     this.#showPoster();
@@ -315,6 +354,12 @@ export class HeadwaterPlayer extends PlayerElementBase {
       this.#showPoster();
     });
     this.#viewport.observe(this);
+  }
+
+  /** @param {Player} player */
+  #keepScreenOn({ state, stats }) {
+    const isAudioOnly = Boolean(stats.audioCodec) && !stats.codec;
+    this.#screenLock.keep(WATCHING.includes(state) && !isAudioOnly);
   }
 
   /** @param {Player} player */
@@ -341,9 +386,21 @@ export class HeadwaterPlayer extends PlayerElementBase {
       this.#thumbnail = asking;
       const thumbnail = await asking;
       if (asking !== this.#thumbnail || player !== this.player || this.poster || hasPlayed()) return;
-      if (thumbnail) video.poster = thumbnail;
+      if (thumbnail) this.#showThumbnail(thumbnail);
       else video.removeAttribute('poster');
     }
+  }
+
+  /**
+   * It has the video's shape, so the page need not move when the video starts.
+   * @param {string} address
+   */
+  #showThumbnail(address) {
+    const image = create('img', { src: address });
+    image.addEventListener('load', () => {
+      if (this.video.getAttribute('poster') === address) this.ui.shape.take(image.naturalWidth, image.naturalHeight);
+    });
+    this.video.poster = address;
   }
 }
 

@@ -5,8 +5,10 @@ declare var ManagedMediaSource: typeof MediaSource | undefined;
 interface HTMLVideoElement {
   getStartDate?(): Date;
   webkitEnterFullscreen?(): void;
+  webkitSupportsFullscreen?: boolean;
 }
 
 interface Navigator {
   connection?: EventTarget;
+  standalone?: boolean;
 }

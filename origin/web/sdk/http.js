@@ -28,13 +28,16 @@ const RENDITION_RETRY_MS = 30_000;
 /** How long the start waits for the target latency, once the playlists are there. */
 const STATUS_WAIT_MS = 300;
 
+/** Every browser on an iPhone has Safari's engine. */
+const isWebKit = () => navigator.vendor === 'Apple Computer, Inc.';
+
 /** @implements {Engine} */
 export class HttpEngine {
   /** @readonly */
   name = 'http';
   #context;
   #adaptation = new Adaptation();
-  #steering = new Steering();
+  #steering = new Steering(isWebKit());
   #downloads;
   /**
    * The video's first, if there is one.
@@ -132,6 +135,7 @@ export class HttpEngine {
     this.#context.resume();
     await Promise.all([opened, Promise.race([status.ready, pause(STATUS_WAIT_MS)])]);
     signal.throwIfAborted();
+    if (source.readyState === 'closed') throw new PlayerError('unsupported', video.error?.message);
     source.duration = Infinity;
     this.#mediaAt = performance.now();
     this.#tracks = loaded.map(
@@ -271,8 +275,10 @@ export class HttpEngine {
     if (wanted === null || !range || (video.paused && this.#isPlaced)) return;
     const reachable = Math.max(range.start, Math.min(wanted, range.end - START_SECONDS));
     const isAtHole = video.currentTime < range.start - 0.001 && this.#isStarved();
-    const isFarBehind = !video.seeking && this.#steering.shouldSeek((reachable - video.currentTime) * 1000, now);
-    if (!this.#isPlaced || isAtHole || isFarBehind) {
+    const behindMs = (reachable - video.currentTime) * 1000;
+    const isFarBehind = !video.seeking && this.#steering.shouldSeek(behindMs, now);
+    const mustSeek = !this.#isPlaced || isAtHole || isFarBehind;
+    if (mustSeek || (!video.seeking && this.#steering.takeCorrection(behindMs, target > lowest, now))) {
       this.#isPlaced = true;
       video.currentTime = reachable;
     } else if (!video.seeking) {

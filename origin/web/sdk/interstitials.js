@@ -71,6 +71,10 @@ export class Interstitials {
     this.#emit = emit;
   }
 
+  get addresses() {
+    return this.#slots.map(({ ad }) => ad.mp4 ?? ad.hls);
+  }
+
   /**
    * Follows the stream's breaks until `signal` aborts.
    * @param {string} stream

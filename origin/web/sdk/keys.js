@@ -36,7 +36,7 @@ const STEPS = { arrowup: 1, arrowdown: -1 };
 export function onKey(controls, event) {
   const key = event.key.toLowerCase();
   const target = /** @type {Element} */ (event.target);
-  if (event.ctrlKey || event.metaKey || event.altKey || target.matches('select')) return;
+  if (event.ctrlKey || event.metaKey || event.altKey) return;
   const toggle = TOGGLES[key];
   const step = STEPS[key];
   const skip = SKIPS[key] ?? (step && target.matches('.time') ? step * 10 : 0);

@@ -5,7 +5,7 @@ import { backOff, pause } from './waiting.js';
 
 /** @import { EngineContext, LicenceServer } from './types.js' */
 /** @import { Vendor } from './vendors.js' */
-/** @typedef {{keys: MediaKeys, server: LicenceServer, vendor?: Vendor}} System */
+/** @typedef {{name: string, keys: MediaKeys, vendor?: Vendor}} System */
 
 const CLEARKEY = 'org.w3.clearkey';
 /** A session for each key that may still be buffered. Devices allow only a few. */
@@ -53,6 +53,16 @@ export class Licences {
     signal.addEventListener('abort', () => this.#closeSessions(0));
   }
 
+  /**
+   * It is looked up for each licence, since the page may have given a new function.
+   * @param {string} system
+   * @returns {LicenceServer}
+   */
+  #serverOf(system) {
+    const given = this.#context.options.drm?.[system] ?? {};
+    return typeof given === 'string' ? { url: given } : given;
+  }
+
   /** The first of the page's systems that the browser has, or else ClearKey with the node's licences. */
   async #chooseSystem() {
     const { video, options } = this.#context;
@@ -65,12 +75,11 @@ export class Licences {
       videoCapabilities: ['video/mp4; codecs="avc1.42E01E"', 'application/vnd.apple.mpegurl'].flatMap(capabilities),
       audioCapabilities: capabilities('audio/mp4; codecs="mp4a.40.2"'),
     };
-    const servers = { ...options.drm, [CLEARKEY]: options.drm?.[CLEARKEY] ?? {} };
-    for (const [name, given] of Object.entries(servers)) {
+    for (const name of new Set([...Object.keys(options.drm ?? {}), CLEARKEY])) {
       // A refusal means that the browser lacks this system.
       const access = await navigator.requestMediaKeySystemAccess?.(name, [wanted]).catch(() => null);
       if (!access) continue;
-      const server = typeof given === 'string' ? { url: given } : given;
+      const server = this.#serverOf(name);
       const keys = video.mediaKeys ?? (await access.createMediaKeys());
       if (server.certificate) {
         const response = await request(server.certificate);
@@ -78,9 +87,9 @@ export class Licences {
       }
       await video.setMediaKeys(keys);
       const special = /** @type {'playready' | 'fps' | undefined} */ (/playready|fps/.exec(name)?.[0]);
-      if (!special) return { keys, server };
+      if (!special) return { name, keys };
       const vendors = await import('./vendors.js');
-      return { keys, server, vendor: vendors[special] };
+      return { name, keys, vendor: vendors[special] };
     }
     throw new PlayerError(
       'no-licence',
@@ -114,7 +123,8 @@ export class Licences {
    * @param {System} system
    * @param {{body: ArrayBuffer, contentId: string}} message
    */
-  async #renew(session, { server: { url, headers, getLicence }, vendor }, message) {
+  async #renew(session, { name, vendor }, message) {
+    const { url, headers, getLicence } = this.#serverOf(name);
     const { route, stream, token } = this.#context;
     for (let tries = 1; ; tries += 1) {
       try {

@@ -11,7 +11,7 @@ import { nextEvent } from './waiting.js';
 const CLIP_STEP_MS = 10_000;
 
 export class Overlay {
-  video = Object.assign(document.createElement('video'), { muted: true, playsInline: true });
+  video;
   /**
    * Why nothing more is loaded. What is buffered still plays.
    * @type {unknown}
@@ -21,6 +21,7 @@ export class Overlay {
   signal = this.#closed.signal;
   /** @type {Pick<Engine, 'play' | 'captureTime'> | null} */
   #engine = null;
+  #isClosed = false;
   #sports;
 
   /**
@@ -32,7 +33,8 @@ export class Overlay {
     this.#sports = sports;
     this.stream = stream;
     const below = sports.player.video;
-    const { video } = this;
+    const video = Object.assign(sports.shared.spares.take(), { muted: true, playsInline: true });
+    this.video = video;
     cover(below, video);
     video.setAttribute('part', part);
     video.setAttribute('aria-hidden', 'true');
@@ -67,6 +69,8 @@ export class Overlay {
       hold: new Hold(video),
       isWaiting: false,
       hasFallback: false,
+      // With an audio track, Safari freezes at each change of the rate.
+      isSilent: true,
       resume: () => placed.abort(),
       maxHeight: () => maxHeight,
       cmcd: () => '',
@@ -136,14 +140,18 @@ export class Overlay {
   /** Stops loading, and keeps its frame on screen. */
   freeze() {
     this.#closed.abort();
-    this.video.pause();
+    if (!this.#isClosed) this.video.pause();
   }
 
   /** @param {Error} [reason] */
   close(reason) {
+    // Its element may be another overlay's by now.
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     this.#closed.abort(reason);
     this.video.remove();
     this.video.removeAttribute('src');
     this.video.load();
+    this.#sports.shared.spares.giveBack(this.video);
   }
 }

@@ -65,6 +65,7 @@ export class Pacer {
     if (this.#isStill) return;
     const { video, signal } = this.#overlay;
     await pause(-this.#behindMs - TOLERANCE_MS, signal);
+    signal.throwIfAborted();
     await video.play();
     while (!isWithin(this.#behindMs, IN_STEP_MS)) {
       signal.throwIfAborted();

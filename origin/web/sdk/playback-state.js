@@ -7,7 +7,7 @@ import { STATE_MESSAGES } from './texts.js';
 /** After an outage, a stream that is not live counts as interrupted for this long: its publisher must reconnect too. */
 const COMEBACK_MS = 15_000;
 /** The errors that say that the node, its webhook or the page's token service is down. */
-const OUTAGES = ['unreachable', 'access-unavailable', 'no-token'];
+const OUTAGES = ['offline', 'unreachable', 'access-unavailable', 'no-token'];
 
 export class PlaybackState {
   /** @type {PlayerState} */

@@ -1,8 +1,10 @@
 // Runs one engine at a time on the video element, and turns what the two do into the player's state.
 import { PlayerError } from './errors.js';
 import { Playhead } from './playhead.js';
+import { SystemPause } from './system-pause.js';
 import { aborted, firstOf, pause } from './waiting.js';
 
+/** @import { Outage } from './outage.js' */
 /** @import { Route } from './route.js' */
 /** @import { Engine, Measurement, MediaStats, PlayerParts } from './types.js' */
 
@@ -15,9 +17,18 @@ import { aborted, firstOf, pause } from './waiting.js';
  * @property {() => void} onResize
  * @property {() => void} onEnded
  * @property {() => void} onPageHide
+ *
+ * @typedef {object} Link to the node
+ * @property {Route} route
+ * @property {Outage} outage
+ * @property {() => void} onCutOff nothing plays during an outage
  */
 
 const MEASURE_MS = 500;
+/** A request for a recording that waits longer may be lost, though its buffer still plays. */
+const ARCHIVE_SILENCE_MS = 2500;
+const AFTER_OUTAGE_MS = 3000;
+const FULLSCREEN_EXIT_MS = 700;
 
 export class Playback {
   /** @type {Engine | null} */
@@ -36,7 +47,9 @@ export class Playback {
    * @type {AbortSignal | null}
    */
   #replaced = null;
+  #cutOffAt = -Infinity;
   #playhead;
+  #systemPause = new SystemPause(() => this.resume());
   #parts;
   #owner;
 
@@ -57,16 +70,16 @@ export class Playback {
   /**
    * Runs an engine until it ends or `signal` aborts, and returns its error or null. The caller then closes it.
    * @param {Engine} engine
-   * @param {Route} route
+   * @param {Link} link
    * @param {AbortSignal} signal
    */
-  async runEngine(engine, route, signal) {
+  async runEngine(engine, link, signal) {
     const finished = new AbortController();
     const until = firstOf([signal, finished.signal]);
     this.engine = engine;
     this.#replaced = signal;
     try {
-      await Promise.race([engine.play(until), this.#keepMeasuring(engine, route, until), aborted(until)]);
+      await Promise.race([engine.play(until), this.#keepMeasuring(engine, link, until), aborted(until)]);
       return null;
     } catch (error) {
       return error;
@@ -95,6 +108,7 @@ export class Playback {
   /** Pauses a recording or the past. */
   pause() {
     this.staysPaused = true;
+    this.#systemPause.clear();
     this.#parts.video.pause();
     this.#parts.state.set('paused');
   }
@@ -131,15 +145,27 @@ export class Playback {
     };
     const onPlay = () => {
       this.staysPaused = false;
+      this.#systemPause.clear();
     };
+    this.#systemPause.watch(signal);
     video.requestVideoFrameCallback?.(onFrame);
     video.addEventListener('resize', () => this.#owner.onResize(), { signal });
     video.addEventListener('waiting', () => this.#onWaiting(), { signal });
     video.addEventListener('pause', () => this.#onPause(), { signal });
     video.addEventListener('play', onPlay, { signal });
     video.addEventListener('ended', () => this.#owner.onEnded(), { signal });
-    video.addEventListener('webkitendfullscreen', () => this.resume(), { signal });
+    video.addEventListener('webkitendfullscreen', () => this.#afterBareFullscreen(signal), { signal });
     window.addEventListener('pagehide', () => this.#owner.onPageHide(), { signal });
+  }
+
+  /**
+   * An iPhone pauses a video that leaves its full screen, and ignores `play()` until the animation is over.
+   * @param {AbortSignal} signal
+   */
+  async #afterBareFullscreen(signal) {
+    this.resume();
+    await pause(FULLSCREEN_EXIT_MS, signal);
+    if (!signal.aborted && this.#systemPause.isOn) this.resume();
   }
 
   /** @param {VideoFrameCallbackMetadata} frame */
@@ -181,23 +207,25 @@ export class Playback {
     notices.noteStall();
   }
 
-  /** Media keys pause the video, and so may leaving picture-in-picture or full screen. */
+  /** Media keys pause the video, and so may another app, or leaving picture-in-picture or full screen. */
   #onPause() {
     const { video, timeshift, state } = this.#parts;
-    if (!this.hasPlayed || !video.paused || video.ended) return;
+    if (!video.paused || video.ended) return;
+    if (!this.staysPaused) this.#systemPause.notePause();
+    if (!this.hasPlayed) return;
     this.staysPaused = !timeshift.isLive;
     state.set('paused');
   }
 
   /**
    * @param {Engine} engine
-   * @param {Route} route
+   * @param {Link} link
    * @param {AbortSignal} signal
    */
-  async #keepMeasuring(engine, route, signal) {
+  async #keepMeasuring(engine, link, signal) {
     await pause(MEASURE_MS, signal);
     while (!signal.aborted) {
-      await this.#measure(engine, route);
+      await this.#measure(engine, link);
       await pause(MEASURE_MS, signal);
     }
   }
@@ -205,18 +233,22 @@ export class Playback {
   /**
    * Throws if the engine must end.
    * @param {Engine} engine
-   * @param {Route} route
+   * @param {Link} link
    */
-  async #measure(engine, route) {
-    const { status, timeshift, paywall, notices } = this.#parts;
+  async #measure(engine, link) {
+    const { status, state, timeshift, paywall, notices } = this.#parts;
     const now = performance.now();
     status.checkForSleep();
     if (!timeshift.isRecorded) paywall.throwIfPreviewIsOver();
     const latency = this.#playhead.measure(engine, this.hasPlayed);
     const measurement = await engine.measure(latency);
+    // The stream counts as interrupted only if its node still answers.
+    if (measurement.state === 'away' && !['away', 'paused'].includes(state.name)) await link.outage.check();
+    const isStuck = measurement.state === 'buffering' || link.route.silenceMs > ARCHIVE_SILENCE_MS;
+    if (isStuck && !timeshift.isLive) link.outage.suspect();
     if (engine !== this.engine) return;
 
-    this.#takeMeasurement(engine, measurement, route.allDown);
+    this.#takeMeasurement(engine, measurement, link);
     if (latency !== null) this.#owner.onLatency(latency);
     if (timeshift.isLive) notices.check(now, this.#frameAge(latency), this.stats.keyframesOnly);
     this.#owner.onMeasured();
@@ -225,19 +257,26 @@ export class Playback {
   /**
    * @param {Engine} engine
    * @param {Measurement} measurement
-   * @param {boolean} areNodesDown then the state stays `reconnecting`, unless media still plays
+   * @param {Link} link
    */
-  #takeMeasurement(engine, { stats, state: measured }, areNodesDown) {
+  #takeMeasurement(engine, { stats, state: measured }, { outage, onCutOff }) {
     const { video, hold, state } = this.#parts;
     // WebRTC reports 'playing' until it has been silent for seconds.
-    const isCutOff = areNodesDown && engine.name === 'webrtc' && stats.received === this.stats.received;
+    const isCutOff = outage.isOn && engine.name === 'webrtc' && stats.received === this.stats.received;
     this.stats = stats;
-    if (measured === 'playing') {
-      if (video.paused || isCutOff) return;
+    if (measured === 'playing' && !isCutOff) {
+      if (video.paused) return;
       if (video.videoWidth === 0 || !this.#playhead.getsFrameCallbacks) hold.drop();
       this.#onPlaying();
-    } else if (measured && state.name !== 'paused' && !areNodesDown) {
-      state.set(measured);
+    } else if (state.name !== 'paused') {
+      // Just after an outage, the silence is still not the publisher's.
+      const isOutdated = measured === 'away' && performance.now() - this.#cutOffAt < AFTER_OUTAGE_MS;
+      if (outage.isOn) {
+        this.#cutOffAt = performance.now();
+        onCutOff();
+      } else if (measured && !isOutdated) {
+        state.set(measured);
+      }
     }
   }
 

@@ -9,12 +9,14 @@ import { Notices } from './notices.js';
 import { Paywall } from './paywall.js';
 import { Playback } from './playback.js';
 import { PlaybackState } from './playback-state.js';
+import { PolicyWatch } from './policy.js';
 import { Preloader } from './preloader.js';
 import { maxHeightOf, reasonForHeight } from './quality.js';
 import { Reports } from './reports.js';
 import { Run } from './run.js';
 import { Slate } from './slate.js';
-import { parseSource } from './source.js';
+import { sourceOf } from './source.js';
+import { SpareVideos } from './spare-videos.js';
 import { StreamStatus } from './status.js';
 import { DVR_DEFAULT_MS, Timeshift } from './timeshift.js';
 import { Token } from './token.js';
@@ -75,6 +77,7 @@ export class Player extends PlayerBase {
   #preloader;
   #ads;
   #slate;
+  #spares = new SpareVideos();
 
   /** @type {Emit} */
   #emit = (type, detail) => {
@@ -147,15 +150,34 @@ export class Player extends PlayerBase {
       feed: new DataFeed((event) => emit('data', event)),
       paywall: new Paywall(status, state),
       notices: new Notices(status, state, emit),
-      reports: new Reports(this, options.src, emit),
+      policy: new PolicyWatch(
+        () => this.#addresses(),
+        (reason) => emit('error', new PlayerError('blocked-by-policy', reason)),
+      ),
+      reports: new Reports(this, options, emit),
     };
+  }
+
+  /** What the player loads from: nodes, licence servers, a slate and ads. */
+  #addresses() {
+    const { options, status } = this.#parts;
+    const licences = Object.values(options.drm ?? {}).map((one) => (typeof one === 'string' ? one : one.url));
+    const all = [
+      options.src,
+      this.video.poster,
+      status.slate,
+      ...(this.#run?.nodes ?? []),
+      ...licences,
+      ...this.#ads.addresses,
+    ];
+    return all.map((address) => address ?? '');
   }
 
   /** Takes what `src` says besides the node and the stream: a token, a recording, and how far back a viewer may go. */
   #readAddress() {
     const { options, token, timeshift } = this.#parts;
     try {
-      const source = parseSource(options.src);
+      const source = sourceOf(options);
       if (!options.token) token.replace(source.token);
       timeshift.selection = source.selection ?? null;
       timeshift.windowMs = options.dvr ?? source.dvrMs ?? DVR_DEFAULT_MS;
@@ -305,6 +327,7 @@ export class Player extends PlayerBase {
 
   /** Gets a recording's `seekable` and `languages` without playing it. One that is missing is an `error` event. */
   async preload() {
+    this.#parts.policy.start();
     await this.#preloader.load();
   }
 
@@ -363,6 +386,7 @@ export class Player extends PlayerBase {
   /** Disconnects, and clears the screen. */
   stop() {
     this.#end();
+    this.#parts.policy.stop();
     this.#preloader.drop();
     this.#playback.clearScreen();
     this.#parts.timeshift.position = null;
@@ -382,7 +406,8 @@ export class Player extends PlayerBase {
   #start() {
     const ending = new AbortController();
     this.#ending = ending;
-    this.#ads.unlockAudio(ending.signal);
+    this.#unlockAtGestures(ending.signal);
+    this.#parts.policy.start();
     this.#parts.reports.restart();
     this.#parts.state.recover('connecting');
     this.#playUntil(ending.signal).catch((cause) => {
@@ -392,6 +417,20 @@ export class Player extends PlayerBase {
       this.#end();
       this.#parts.state.fail('failed', error);
     });
+  }
+
+  /**
+   * Prepares further video elements: now, and at each of the viewer's gestures until `signal` aborts.
+   * @param {AbortSignal} signal
+   */
+  #unlockAtGestures(signal) {
+    const unlock = () => {
+      this.#ads.unlockAudio();
+      this.#spares.unlock();
+    };
+    // Outside a gesture it would only delay the start.
+    if (navigator.userActivation?.isActive !== false) unlock();
+    for (const gesture of ['click', 'keydown']) document.addEventListener(gesture, unlock, { capture: true, signal });
   }
 
   /** @param {AbortSignal} signal */
@@ -474,7 +513,7 @@ export class Player extends PlayerBase {
   async #loadSports() {
     const { feed, status, token, options } = this.#parts;
     const { Sports } = await import('./sports.js');
-    this.sports ??= new Sports(this, KIT, feed, { status, token, options });
+    this.sports ??= new Sports(this, KIT, feed, { status, token, options, spares: this.#spares });
     this.sports.update();
     return this.sports;
   }

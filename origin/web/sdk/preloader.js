@@ -3,7 +3,7 @@ import { PlayerError } from './errors.js';
 import { Preload } from './preload.js';
 import { withQuery } from './request.js';
 import { serversFor } from './servers.js';
-import { parseSource } from './source.js';
+import { sourceOf } from './source.js';
 
 /** @import { PlayerParts } from './types.js' */
 
@@ -26,11 +26,7 @@ export class Preloader {
   async load() {
     const { options, token, timeshift, state } = this.#parts;
     if (!timeshift.selection) return;
-    this.#preload ??= new Preload(
-      timeshift.selection,
-      serversFor(parseSource(options.src).base, options.servers),
-      token,
-    );
+    this.#preload ??= new Preload(timeshift.selection, serversFor(sourceOf(options).base, options.servers), token);
     const preload = this.#preload;
     const archive = await preload.archive;
     if (preload !== this.#preload) return;
@@ -58,7 +54,7 @@ export class Preloader {
       return this.#preload?.image() ?? null;
     }
     try {
-      const { base, stream } = parseSource(options.src);
+      const { base, stream } = sourceOf(options);
       return withQuery(`${base}/api/v1/streams/${stream}/-/thumbnail.jpg`, { token: await token.once() });
     } catch {
       // The player reports a bad address or a failing token function when it starts.

@@ -1,9 +1,11 @@
 // What `<headwater-publisher>` shows: the preview, what is wrong, and the controls.
-import { attachShadow, create, fillSelect, labelButton, setText } from './dom.js';
+import { attachShadow, create, fillSelect, labelButton, newButton, setText } from './dom.js';
 import { LevelMeter } from './level.js';
 import { PUBLISHER_MESSAGES } from './publisher-errors.js';
 import { PUBLISHER_STYLE } from './publisher-style.js';
 import { Publisher } from './publishing.js';
+import { Shape } from './shape.js';
+import { SHAPE_STYLE } from './shape-style.js';
 
 /** By a control's name, a state or an error's code. */
 export const PUBLISHER_TEXTS = {
@@ -52,6 +54,7 @@ const RESTART_GUARD_MS = 1000;
 /** The errors that are shown with their technical reason. The others' messages say all that a user can act on. */
 const WITH_REASON = [
   'bad-address',
+  'blocked-by-policy',
   'unsupported',
   'capture-failed',
   'token-invalid',
@@ -59,9 +62,6 @@ const WITH_REASON = [
   'refused',
   'publishing-failed',
 ];
-
-/** @param {string} name */
-const button = (name) => create('button', { class: name, type: 'button' });
 
 /** @param {HTMLSelectElement} select */
 const labelled = (select) => create('label', {}, create('span'), select);
@@ -72,15 +72,16 @@ export class PublisherControls {
   texts = {};
   /** Whether the page provides the media, so that there are no devices to choose. */
   hasPageMedia = false;
+  #host;
   #publisher;
   #state = create('p', { class: 'state', part: 'state', role: 'status' });
-  #preview = button('preview');
+  #preview = newButton('preview');
   #caption = create('p');
   #problems = create('div', { class: 'problems', part: 'problems', role: 'alert' });
-  #mute = button('');
-  #blank = button('');
-  #share = button('');
-  #air = button('air');
+  #mute = newButton('');
+  #blank = newButton('');
+  #share = newButton('');
+  #air = newButton('air');
   #level = new LevelMeter();
   #selects = { camera: create('select'), microphone: create('select'), audio: create('select') };
   /** @type {Awaited<ReturnType<typeof Publisher.devices>>} */
@@ -94,6 +95,7 @@ export class PublisherControls {
    * @param {Publisher} publisher
    */
   constructor(host, publisher) {
+    this.#host = host;
     this.#publisher = publisher;
     this.video.muted = true;
     const centre = create('div', { class: 'centre' }, this.#preview, this.#caption);
@@ -107,11 +109,11 @@ export class PublisherControls {
       this.#air,
     );
     const choices = create('div', { class: 'choices' }, ...Object.values(this.#selects).map(labelled));
-    attachShadow(host, PUBLISHER_STYLE).append(
-      create('div', { class: 'stage' }, this.video, centre, this.#state),
-      this.#problems,
-      create('div', { class: 'controls', part: 'controls' }, buttons, choices),
-    );
+    const shape = new Shape(host, this.video);
+    const stage = create('div', { class: 'stage' }, shape.element, this.video, centre, this.#state);
+    const controls = create('div', { class: 'controls', part: 'controls' }, buttons, choices);
+    const frame = create('div', { class: 'frame' }, stage, this.#problems, controls);
+    attachShadow(host, SHAPE_STYLE + PUBLISHER_STYLE).append(frame);
     const { camera, microphone, audio } = this.#selects;
     this.#preview.addEventListener('click', () => host.preview());
     this.#air.addEventListener('click', ({ detail: clicks, timeStamp }) => {
@@ -204,6 +206,11 @@ export class PublisherControls {
     this.#mute.classList.toggle('off', audioMuted);
     this.#blank.classList.toggle('off', videoMuted);
     this.#share.classList.toggle('on', sharingScreen);
+    const isLeftOut = (/** @type {string} */ device) =>
+      !this.hasPageMedia && this.#host.getAttribute(device) === 'none';
+    this.#mute.hidden = isLeftOut('microphone');
+    this.#level.meter.hidden = this.#mute.hidden;
+    this.#blank.hidden = isLeftOut('camera') && !sharingScreen;
     this.#share.hidden = !navigator.mediaDevices?.getDisplayMedia;
     this.#level.meter.setAttribute('aria-label', this.#text('level'));
     this.#air.classList.toggle('running', running);

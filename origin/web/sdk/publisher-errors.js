@@ -31,6 +31,7 @@ export const PUBLISHER_MESSAGES = {
   'event-refused': 'The event was not sent.',
   'no-answer': 'The server has not answered, so the event may or may not have been sent.',
   unreachable: 'The server cannot be reached. Retrying',
+  'blocked-by-policy': 'This page’s Content-Security-Policy blocks the connection to the server.',
   'media-unreachable': 'The server answers, but no media gets through to its WebRTC port. Retrying',
   'turn-failed': 'The server answers, but no media gets through, and its TURN server does not work. Retrying',
   'access-unavailable': 'Your access cannot be checked now. Retrying',

@@ -1,14 +1,16 @@
 // The style of `<headwater-publisher>`.
 
 export const PUBLISHER_STYLE = `
-:host { display: block; overflow: hidden; color-scheme: dark; container-type: inline-size; font: 14px/1.4 system-ui, sans-serif;
+:host { display: block; min-height: 0; overflow: hidden; color-scheme: dark; font: 14px/1.4 system-ui, sans-serif;
   background: var(--headwater-background, #10171d); color: var(--headwater-text, #fff);
   --accent: var(--headwater-accent, #fff); --live: var(--headwater-live, #d0262d); --surface: var(--headwater-surface, rgb(5 8 10 / 82%));
-  --line: color-mix(in srgb, currentcolor 30%, transparent); }
+  --line: color-mix(in srgb, currentcolor 30%, transparent); --narrowest: 300px; }
 :host([hidden]), [hidden] { display: none !important; }
 * { box-sizing: border-box; }
 p { margin: 0; }
-.stage { position: relative; aspect-ratio: 16 / 9; background: #05080a; }
+.frame { display: flex; flex-direction: column; height: 100%; max-height: 100svh; }
+.stage { position: relative; min-height: 96px; overflow: hidden; background: #05080a; }
+.problems, .controls { flex: none; contain: inline-size; }
 video { position: absolute; inset: 0; width: 100%; height: 100%; object-fit: contain; }
 video.mirrored { scale: -1 1; }
 .centre { position: absolute; inset: 0; display: grid; place-content: center; justify-items: center; gap: 12px; padding: 16px; text-align: center; }

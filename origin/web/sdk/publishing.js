@@ -3,9 +3,10 @@ import { Capture, KINDS } from './capture.js';
 import { AUDIO_PROFILES, ENCODING_DEFAULTS } from './encodings.js';
 import { Origins } from './origins.js';
 import { PublisherError, explainCapture, explainPublishing } from './publisher-errors.js';
+import { PolicyWatch } from './policy.js';
 import { Reconnection } from './reconnection.js';
 import { serversFor } from './servers.js';
-import { parseSource } from './source.js';
+import { sourceOf } from './source.js';
 import { Token } from './token.js';
 import { Strain, UplinkStats } from './uplink-stats.js';
 import { pause } from './waiting.js';
@@ -296,7 +297,7 @@ export class Publisher extends PublisherBase {
   async #connect(signal) {
     const options = this.#options;
     const token = this.#token;
-    const { base, stream: path, token: inAddress, selection } = parseSource(options.src);
+    const { base, stream: path, token: inAddress, selection } = sourceOf(options);
     // The addresses of the WHIP endpoint and of the built-in page name the stream too.
     const stream = path.replace(/^(whip|publish)\//, '');
     if (selection) throw new PublisherError('bad-address', 'it names a recording');
@@ -308,14 +309,24 @@ export class Publisher extends PublisherBase {
       token.ready(signal, (reason) => this.#fail(new PublisherError('no-token', reason), 'reconnecting'));
     await awaitToken();
     if (signal.aborted) return;
-    const origins = new Origins(serversFor(base, options.servers), stream, token);
+    const servers = serversFor(base, options.servers);
+    const origins = new Origins(servers, stream, token);
+    const policy = new PolicyWatch(
+      () => servers.list.map(({ url }) => url),
+      (reason, directive) => {
+        if (directive === 'connect-src' && this.state !== 'live')
+          this.#fail(new PublisherError('blocked-by-policy', reason), 'reconnecting');
+      },
+    );
+    policy.start(signal);
     const onLive = () => {
       this.error = null;
       this.#setState('live');
     };
     /** @param {PublisherError | null} error */
     const onLost = (error) => {
-      if (error) this.#fail(error, 'reconnecting');
+      const violation = error && policy.causeOf(error);
+      if (error) this.#fail(violation ? new PublisherError('blocked-by-policy', violation) : error, 'reconnecting');
       else if (this.state !== 'reconnecting') this.#setState('reconnecting');
     };
     const reconnection = new Reconnection({

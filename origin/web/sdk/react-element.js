@@ -7,14 +7,12 @@ import { createElement, forwardRef, useEffect, useImperativeHandle, useLayoutEff
 /** @typedef {Record<string, any>} Props */
 
 /**
- * @template {HTMLElement} Element
  * @typedef {object} ElementDescription
  * @property {string} name the component's
  * @property {string} tag
  * @property {Record<string, string>} attributes the prop for each attribute
  * @property {string[]} properties the props that are set as properties of the same name
  * @property {Record<string, string>} handlers the prop for each event
- * @property {(element: Element, token: any, isSrcNew: boolean) => void} setToken
  */
 
 /** React 18 warns of a layout effect on a server. */
@@ -35,10 +33,7 @@ function setAttribute(element, name, value) {
   else element.setAttribute(name, value === true ? '' : String(value));
 }
 
-/**
- * Passes a component's props to its element, for as long as the element exists.
- * @template {HTMLElement} Element
- */
+/** Passes a component's props to its element, for as long as the element exists. */
 class Binding {
   #element;
   #description;
@@ -46,8 +41,8 @@ class Binding {
   #props = {};
 
   /**
-   * @param {Element} element
-   * @param {ElementDescription<Element>} description
+   * @param {HTMLElement} element
+   * @param {ElementDescription} description
    */
   constructor(element, description) {
     this.#element = element;
@@ -66,7 +61,7 @@ class Binding {
    */
   update(props) {
     const element = this.#element;
-    const { attributes, properties, setToken } = this.#description;
+    const { attributes, properties } = this.#description;
     const before = this.#props;
     this.#props = props;
     const hasChanged = (/** @type {string} */ prop) => !Object.is(props[prop] ?? null, before[prop] ?? null);
@@ -74,9 +69,8 @@ class Binding {
     for (const [name, prop] of Object.entries(attributes)) {
       if (hasChanged(prop)) setAttribute(element, name, props[prop]);
     }
-    // After `src`, so that the previous stream ends with its own token.
-    if (hasChanged('token')) setToken(element, props.token, hasChanged('src'));
-    for (const prop of properties) {
+    // The token follows `src`, so that the previous stream ends with its own.
+    for (const prop of ['token', ...properties]) {
       if (hasChanged(prop)) Reflect.set(element, prop, props[prop]);
     }
   }
@@ -110,17 +104,14 @@ function removeLeftAttributes(element, before, now) {
   }
 }
 
-/**
- * @template {HTMLElement} Element
- * @param {ElementDescription<Element>} description
- */
+/** @param {ElementDescription} description */
 export function componentOf(description) {
   const { name, tag, attributes, properties, handlers } = description;
   const boundProps = new Set(['token', ...Object.values(attributes), ...properties, ...Object.values(handlers)]);
 
   const Component = forwardRef((/** @type {Props} */ props, ref) => {
-    const element = useRef(/** @type {Element | null} */ (null));
-    const binding = useRef(/** @type {Binding<Element> | null} */ (null));
+    const element = useRef(/** @type {HTMLElement | null} */ (null));
+    const binding = useRef(/** @type {Binding | null} */ (null));
     const rendered = renderedProps(props, boundProps);
     const renderedBefore = useRef(rendered);
     useCommitEffect(() => {

@@ -3,8 +3,7 @@
 import './element.js';
 import { componentOf } from './react-element.js';
 
-/** @import { HeadwaterPlayer as PlayerElement } from './element.js' */
-/** @import { PlayerEvents, TokenSource } from './types.js' */
+/** @import { PlayerEvents } from './types.js' */
 
 /** @type {Record<keyof PlayerEvents, string>} */
 const HANDLERS = {
@@ -22,20 +21,6 @@ const HANDLERS = {
   replay: 'onReplay',
   'replay-data': 'onReplayData',
 };
-
-/**
- * The element replaces its player in a microtask. Until then the previous stream's player is hidden from it, since
- * that would send the new stream's token, and be refused.
- * @param {PlayerElement} element
- * @param {TokenSource} token
- * @param {boolean} isSrcNew
- */
-function setToken(element, token, isSrcNew) {
-  const { player } = element;
-  if (isSrcNew) element.player = null;
-  element.token = token;
-  element.player = player;
-}
 
 export const HeadwaterPlayer = componentOf({
   name: 'HeadwaterPlayer',
@@ -59,5 +44,4 @@ export const HeadwaterPlayer = componentOf({
   },
   properties: ['muted', 'drm', 'texts'],
   handlers: HANDLERS,
-  setToken,
 });

@@ -3,20 +3,10 @@
 import './publisher-element.js';
 import { componentOf } from './react-element.js';
 
-/** @import { HeadwaterPublisher as PublisherElement } from './publisher-element.js' */
 /** @import { PublisherEvents } from './publisher-types.js' */
-/** @import { TokenSource } from './types.js' */
 
 /** @type {Record<keyof PublisherEvents, string>} */
 const HANDLERS = { state: 'onState', quality: 'onQuality', error: 'onError', media: 'onMedia' };
-
-/**
- * @param {PublisherElement} element
- * @param {TokenSource} token
- */
-function setToken(element, token) {
-  element.token = token;
-}
 
 export const HeadwaterPublisher = componentOf({
   name: 'HeadwaterPublisher',
@@ -35,5 +25,4 @@ export const HeadwaterPublisher = componentOf({
   },
   properties: ['stream', 'audioMuted', 'videoMuted', 'texts'],
   handlers: HANDLERS,
-  setToken,
 });

@@ -157,7 +157,9 @@ export class RecordedEngine {
       archive.tracks.filter(({ height }) => height === 0),
       this.#context.options.language,
     );
-    const tracks = [video, audio].filter((track) => track !== undefined && track !== null);
+    const tracks = [video, video && this.#context.isSilent ? null : audio].filter(
+      (track) => track !== undefined && track !== null,
+    );
     const list = async (/** @type {RecordedTrack} */ track) => {
       const listing = await archive.listing(track);
       if (!listing.isComplete && this.#from > (listing.segments.at(-1)?.wall ?? 0)) await archive.extend(track);

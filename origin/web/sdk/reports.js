@@ -1,26 +1,26 @@
 // Reports a run's figures as CMCD: to the node with requests, and to the page once a minute.
 import { formatCmcd } from './cmcd.js';
-import { parseSource } from './source.js';
+import { sourceOf } from './source.js';
 import { Tally } from './tally.js';
 
 /** @import { Player } from './player.js' */
-/** @import { Emit } from './types.js' */
+/** @import { Emit, PlayerOptions } from './types.js' */
 
 export class Reports {
   /** The counts of the current or the last run. */
   tally = new Tally();
   #player;
-  #src;
+  #options;
   #emit;
 
   /**
    * @param {Pick<Player, 'stats' | 'state' | 'running' | 'time'>} player
-   * @param {string} src
+   * @param {PlayerOptions} options
    * @param {Emit} emit
    */
-  constructor(player, src, emit) {
+  constructor(player, options, emit) {
     this.#player = player;
-    this.#src = src;
+    this.#options = options;
     this.#emit = emit;
   }
 
@@ -37,7 +37,7 @@ export class Reports {
     const { stats } = this.#player;
     // Only an event, which has the key `e`, carries totals.
     const figures = keys.e ? stats : { ...stats, dropped: null };
-    return formatCmcd(figures, { sid: this.tally.session, cid: parseSource(this.#src).stream, ...keys });
+    return formatCmcd(figures, { sid: this.tally.session, cid: sourceOf(this.#options).stream, ...keys });
   }
 
   /** The CMCD for a request for the stream's status. The first one after the start has the start-up time. */

@@ -1,4 +1,5 @@
 // Requests to a node, and their errors.
+import { send } from './reachability.js';
 
 /**
  * An error response (RFC 9457).
@@ -148,7 +149,7 @@ export async function problem(response) {
 export async function request(url, options = {}) {
   let response;
   try {
-    response = await fetch(url, options);
+    response = await send(url, options);
   } catch {
     throw new NodeError(0, 'unreachable', 'The node cannot be reached.', null);
   }

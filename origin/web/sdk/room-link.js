@@ -1,14 +1,18 @@
 // A room's WebSocket: moves to another node without a gap, and repeats unanswered messages.
 import { PlayerError, explain } from './errors.js';
+import { Outage } from './outage.js';
+import { PolicyWatch } from './policy.js';
+import { watchOf } from './reachability.js';
 import { present } from './renewal.js';
 import { DENIED, hasStatus, json, withQuery } from './request.js';
 import { Route } from './route.js';
 import { serversFor } from './servers.js';
-import { parseSource, randomId } from './source.js';
+import { sourceOf, randomId } from './source.js';
 import { StreamStatus } from './status.js';
 import { Token } from './token.js';
-import { backOff, firstOf, nextEvent, pause } from './waiting.js';
+import { aborted, backOff, firstOf, nextEvent, pause } from './waiting.js';
 
+/** @import { Servers } from './servers.js' */
 /** @import { Receipt, RoomMessage, RoomOptions, TokenSource } from './types.js' */
 
 /** A quiet connection is checked this often. */
@@ -35,6 +39,10 @@ export class RoomLink {
   #tokenInUse = null;
   /** @type {Route | null} */
   #route = null;
+  /** @type {Outage | null} */
+  #outage = null;
+  /** Ends the connection, or the wait for the next, when an outage is over. */
+  #return = new AbortController();
   /**
    * Null until the node has sent its welcome.
    * @type {WebSocket | null}
@@ -127,7 +135,7 @@ export class RoomLink {
   /** @param {AbortSignal} signal */
   async #stayConnected(signal) {
     const options = this.#options;
-    const { base, stream, token } = parseSource(options.src);
+    const { base, stream, token } = sourceOf(options);
     if (token && !this.#token.value && !this.#token.hasFunction) this.#token.replace(token);
     const awaitToken = () => this.#token.ready(signal, (reason) => this.#report(new PlayerError('no-token', reason)));
     await awaitToken();
@@ -137,14 +145,19 @@ export class RoomLink {
     this.#route = route;
     route.start();
     signal.addEventListener('abort', () => route.stop());
+    const outage = this.#watchOutages(route, signal);
+    this.#watchPolicy(servers, signal);
     this.#status.follow({ stream, route, servers, report: () => null }, signal);
     let mayAskAgain = false;
     for (let tries = 0; ; tries += 1) {
       const { server } = route;
       this.#tokenInUse = this.#token.value;
       const url = withQuery(`${server.url}/rooms/${stream}`, { token: this.#tokenInUse, name: options.name });
-      const { hasOpened, code } = await this.#listen(url, firstOf([signal, route.leaving]));
+      this.#return = new AbortController();
+      const until = firstOf([signal, this.#return.signal]);
+      const { hasOpened, code } = await this.#listen(url, firstOf([until, route.leaving]));
       if (signal.aborted) return;
+      if (!until.aborted) outage.check();
       if (hasOpened) {
         tries = 0;
         mayAskAgain = this.#token.hasFunction;
@@ -153,8 +166,8 @@ export class RoomLink {
       this.#handlers.onLost(null);
       if (tries === REPORTED_TRIES && !this.#reported)
         this.#report(new PlayerError('unreachable', 'no WebSocket opens'));
-      if (route.server !== server) continue;
-      const refusal = hasOpened ? null : await this.#refusalOf(url, signal);
+      if (route.server !== server || until.aborted) continue;
+      const refusal = hasOpened ? null : await Promise.race([this.#refusalOf(url, signal), aborted(until)]);
       // A device that has slept has missed the renewal.
       if (hasStatus(refusal, ...DENIED) && mayAskAgain) {
         mayAskAgain = false;
@@ -163,10 +176,35 @@ export class RoomLink {
       } else if (refusal && this.#tokenInUse === this.#token.value) {
         throw refusal;
       }
-      await route.findServer(code === SERVICE_RESTART || !hasOpened ? server : null);
-      if (route.server === server || tries > 0) await pause(backOff(tries), signal);
+      if (!until.aborted) await route.findServer(code === SERVICE_RESTART || !hasOpened ? server : null);
+      if (route.server === server || tries > 0) await pause(backOff(tries), until);
       if (signal.aborted) return;
     }
+  }
+
+  /**
+   * @param {Route} route
+   * @param {AbortSignal} signal
+   */
+  #watchOutages(route, signal) {
+    const owner = { roundTripMs: () => this.#status.roundTripMs, onReturn: () => this.#return.abort() };
+    this.#outage = new Outage(route, owner, signal);
+    return this.#outage;
+  }
+
+  /**
+   * @param {Servers} servers
+   * @param {AbortSignal} signal
+   */
+  #watchPolicy(servers, signal) {
+    const policy = new PolicyWatch(
+      () => servers.list.map(({ url }) => url),
+      (reason, directive) => {
+        // The other directives concern the page's player.
+        if (!this.#socket && directive === 'connect-src') this.#report(new PlayerError('blocked-by-policy', reason));
+      },
+    );
+    policy.start(signal);
   }
 
   /**
@@ -229,6 +267,7 @@ export class RoomLink {
       const now = performance.now();
       if (now - (this.#expecting?.since ?? now) > DEAD_AFTER_MS) ended.abort();
       else if (now - this.#receivedAt > PING_AFTER_MS) this.check();
+      if (this.#socket && this.#expecting && watchOf(url)) this.#endIfLost(ended);
     }, 1000);
     await nextEvent(socket, ['close'], firstOf([signal, ended.signal]));
     const hasOpened = this.#socket !== null;
@@ -238,6 +277,15 @@ export class RoomLink {
     this.#socket = null;
     this.#expectNothing();
     return { hasOpened, code };
+  }
+
+  /**
+   * Ends a silent connection early if the page's player is looking for the node too. Until then its prices look current.
+   * @param {AbortController} ended
+   */
+  async #endIfLost(ended) {
+    await this.#outage?.check();
+    if (this.#outage?.isOn && this.#expecting) ended.abort();
   }
 
   /**
@@ -256,6 +304,7 @@ export class RoomLink {
     const { kind } = message;
     this.#receivedAt = performance.now();
     this.#route?.noteActivity();
+    this.#outage?.end();
     this.#expectNothing();
     if (kind === 'receipt' || kind === 'error') {
       this.#takeAnswer(/** @type {Receipt} */ (message));

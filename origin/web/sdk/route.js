@@ -1,7 +1,7 @@
 // Watches a player's node, and fails over to another when it dies.
 import { UNAVAILABLE, hasStatus, request } from './request.js';
 import { PROBE_MS, lives, readiness } from './servers.js';
-import { backOff, firstOf, pause } from './waiting.js';
+import { aborted, backOff, firstOf, pause } from './waiting.js';
 
 /** @import { Server, Servers } from './servers.js' */
 
@@ -34,6 +34,8 @@ export class Route {
   moved = null;
   /** True if no node answered in the last round of probes. */
   allDown = false;
+  /** When the node last answered an engine's request. */
+  answeredAt = -Infinity;
   /**
    * Media that is not reported through `noteActivity`: `progress` changes while it arrives, and `onSilence` is called
    * when it has stopped although it `isSteady`.
@@ -53,6 +55,8 @@ export class Route {
   /** @type {Promise<Server | null> | null} */
   #search = null;
   #leaving = new AbortController();
+  /** Ends the search, because the current node has answered. */
+  #returned = new AbortController();
 
   /**
    * @param {Servers} servers
@@ -70,6 +74,11 @@ export class Route {
 
   get several() {
     return this.#servers.several;
+  }
+
+  /** For how long a request has been pending without a sign of the node. */
+  get silenceMs() {
+    return this.#pending > 0 ? performance.now() - this.#lastActivity : 0;
   }
 
   /** Aborted when the player leaves the current node. */
@@ -128,6 +137,13 @@ export class Route {
     this.#silenceLimitMs = SILENCE_MS;
   }
 
+  /** Records that the node answers again, which ends a search for another. */
+  noteReturn() {
+    this.#returned.abort();
+    this.allDown = false;
+    this.noteActivity();
+  }
+
   /** Marks a request as pending until the returned function is called. */
   trackRequest() {
     if (this.#pending === 0) this.noteActivity();
@@ -177,12 +193,16 @@ export class Route {
 
   /** @param {Server | null} unwanted */
   async #findWithRetry(unwanted) {
+    this.#returned = new AbortController();
+    const returned = this.#returned.signal;
+    const hasReturned = aborted(returned).then(() => null);
     for (let tries = 0; this.#timer !== null; tries += 1) {
       const before = this.#server;
-      const found = await this.#probeAll(Math.min(PROBE_MS * 2 ** tries, PROBE_MAX_MS), unwanted);
+      const timeoutMs = Math.min(PROBE_MS * 2 ** tries, PROBE_MAX_MS);
+      const found = await Promise.race([hasReturned, this.#probeAll(timeoutMs, unwanted)]);
       if (this.#timer === null) return null;
-      // The player has switched nodes meanwhile.
-      if (this.#server !== before) return this.#server;
+      // The player has switched nodes meanwhile, or has its own back.
+      if (this.#server !== before || returned.aborted) return this.#server;
       // Media has come back, so it was the viewer's link that failed.
       const hasRecovered = !unwanted && this.media && this.media.progress() !== this.#progress;
       if (found) {
@@ -191,7 +211,7 @@ export class Route {
       }
       this.allDown = true;
       this.#onChange();
-      await pause(backOff(tries));
+      await pause(backOff(tries), returned);
     }
     return null;
   }
@@ -259,6 +279,7 @@ export class Route {
       try {
         const signal = firstOf([leaving, ...(options.signal ? [options.signal] : [])]);
         const response = await request(server.url + path, { ...options, signal });
+        this.answeredAt = performance.now();
         this.noteActivity();
         return response;
       } catch (error) {

@@ -3,9 +3,11 @@
 // `attempts.js` chooses each attempt's protocol and delay, `route.js` its node, and `playback.js` runs its engine.
 import { Attempts } from './attempts.js';
 import { PlayerError, REFUSALS } from './errors.js';
+import { OUTAGE_PROBE_MS, Outage } from './outage.js';
+import { hasStatus } from './request.js';
 import { Route } from './route.js';
 import { PROBE_MS, lives, serversFor } from './servers.js';
-import { parseSource } from './source.js';
+import { sourceOf } from './source.js';
 import { firstOf, pause } from './waiting.js';
 
 /** @import { Playback } from './playback.js' */
@@ -36,12 +38,15 @@ const JUST_MOVED_MS = 500;
 export class Run {
   /** Ends the current attempt, or the wait for the next. */
   #interruption = new AbortController();
+  /** The same, when an outage is over. */
+  #return = new AbortController();
   #rewindFailures = 0;
   /** Whether a refusal may be answered with a fresh token: once after each attempt that has played. */
   #mayRenewToken = false;
   #stream;
   #servers;
   #attempts;
+  #outage;
   #parts;
   #playback;
   #owner;
@@ -56,7 +61,7 @@ export class Run {
    */
   constructor(parts, playback, signal, owner) {
     const { options, video } = parts;
-    const { base, stream } = parseSource(options.src);
+    const { base, stream } = sourceOf(options);
     this.#parts = parts;
     this.#playback = playback;
     this.#owner = owner;
@@ -65,6 +70,13 @@ export class Run {
     this.#servers = serversFor(base, options.servers);
     this.route = new Route(this.#servers, () => this.#onRouteChange());
     this.#attempts = new Attempts(options.protocol, video, this.route);
+    const roundTripMs = () => parts.status.roundTripMs;
+    this.#outage = new Outage(this.route, { roundTripMs, onReturn: () => this.#onReturn() }, signal);
+  }
+
+  /** The base URLs of the nodes that it knows. */
+  get nodes() {
+    return this.#servers.list.map(({ url }) => url);
   }
 
   /** Plays until the run's signal aborts. Throws the error after which there must be no further attempt. */
@@ -99,8 +111,38 @@ export class Run {
   #onRouteChange() {
     if (this.#signal.aborted) return;
     const { allDown, moved } = this.route;
-    if (allDown) this.#parts.state.fail('reconnecting', new PlayerError('unreachable'));
-    else if (moved && performance.now() - moved.at < JUST_MOVED_MS) this.#parts.status.refresh();
+    if (allDown) {
+      this.#showFailure(this.#outage.error);
+      this.#outage.check();
+    } else if (moved && performance.now() - moved.at < JUST_MOVED_MS) {
+      this.#parts.status.refresh();
+    }
+  }
+
+  /** What began before the outage ended may hang for long, so it is given up. */
+  #onReturn() {
+    const { state, status, timeshift } = this.#parts;
+    this.#attempts.afterOutage();
+    status.refresh();
+    // A recording may still play from its buffer, with a request that hangs.
+    if (state.name === 'playing' && timeshift.isLive) return;
+    if (state.name === 'reconnecting') state.recover('reconnecting');
+    const isStarting = this.#playback.engine !== null && !this.#playback.hasPlayed;
+    const hasAnswer = performance.now() - this.route.answeredAt < OUTAGE_PROBE_MS;
+    if (!isStarting || !hasAnswer) this.#return.abort();
+  }
+
+  /**
+   * Shows why the player is reconnecting, as exactly as is known.
+   * @param {PlayerError} error
+   */
+  #showFailure(error) {
+    const { policy, state } = this.#parts;
+    const violation = policy.causeOf(error);
+    if (violation) state.fail('reconnecting', new PlayerError('blocked-by-policy', violation));
+    else if (error.code === 'unreachable' && this.#outage.error.code === 'offline')
+      this.#showFailure(this.#outage.error);
+    else state.fail('reconnecting', error);
   }
 
   /** Runs one engine to its end, and waits until the next is due. */
@@ -108,18 +150,23 @@ export class Run {
     const { token, timeshift, hold, state } = this.#parts;
     const playback = this.#playback;
     this.#interruption = new AbortController();
-    const until = firstOf([this.#signal, this.#interruption.signal]);
+    this.#return = new AbortController();
+    const chosen = this.#interruption.signal;
+    const until = firstOf([this.#signal, chosen, this.#return.signal]);
     const start = { server: this.route.server, token: token.value, wasLive: timeshift.isLive };
 
-    const cause = await playback.runEngine(this.#newEngine(), this.route, until);
+    const link = { route: this.route, outage: this.#outage, onCutOff: () => this.#showFailure(this.#outage.error) };
+    const failure = await playback.runEngine(this.#newEngine(), link, until);
     if (this.#signal.aborted) return;
+    const cause = until.aborted ? null : failure;
+    if (hasStatus(cause, 0)) this.#outage.check();
 
     const { hasPlayed } = playback;
     this.#mayRenewToken ||= hasPlayed;
     if (start.wasLive || hasPlayed || until.aborted) this.#rewindFailures = 0;
     hold.take();
     playback.closeEngine();
-    if (until.aborted) {
+    if (chosen.aborted) {
       this.#attempts.afterChoice();
       state.clearError();
       if (!playback.staysPaused) state.set('buffering');
@@ -166,7 +213,7 @@ export class Run {
     if (!timeshift.isRecorded && (await paywall.awaitPayment(attempt.cause, this.#signal))) return;
     if (attempt.hasPlayed) {
       reports.tally.noteStandstill('reconnects');
-      if (!this.#playback.staysPaused) state.set('reconnecting');
+      if (!this.#playback.staysPaused && !this.#outage.isOn) state.set('reconnecting');
     }
 
     const { error, delayMs } = await this.#decide(attempt);
@@ -192,7 +239,7 @@ export class Run {
 
     if (error?.fatal) throw error;
     if (error?.code === 'not-live' || error?.code === 'stream-ended') this.#showNoStream(error);
-    else if (error) state.fail('reconnecting', error);
+    else if (error && !this.#return.signal.aborted) this.#showFailure(error);
     await pause(delayMs, until);
   }
 
@@ -205,6 +252,7 @@ export class Run {
     if (wasLive)
       return this.#attempts.after({ error: cause, hasPlayed, server: hasPlayed ? this.route.server : server });
 
+    if (!cause && this.#return.signal.aborted) return { error: null, delayMs: 0 };
     const decision = this.#attempts.afterArchive({ error: cause, hasPlayed });
     // While the node or its webhook is down, live would not play either.
     const isArchiveFailure = decision.error !== null && decision.error.code !== 'access-unavailable';
@@ -219,6 +267,7 @@ export class Run {
   #showNoStream(error) {
     const { feed, status, state } = this.#parts;
     const { tally } = this.#parts.reports;
+    this.#outage.end();
     tally.noteNoStream();
     feed.restart();
     // The stream's recording has ended with it.

@@ -1,4 +1,6 @@
 // The nodes that a client knows. Every node of a cluster serves the same streams under the same paths.
+import { answers, send, watchOf } from './reachability.js';
+import { aborted } from './waiting.js';
 
 /** @import { PageStatus } from './types.js' */
 
@@ -128,19 +130,11 @@ export function lives(server, timeoutMs) {
  * @param {number} timeoutMs
  */
 async function probe(server, timeoutMs) {
-  try {
-    await fetch(`${server.url}/healthz`, {
-      mode: 'no-cors',
-      cache: 'no-store',
-      credentials: 'omit',
-      signal: AbortSignal.timeout(timeoutMs),
-    });
-    server.failedAt = -Infinity;
-    return true;
-  } catch {
-    server.failedAt = performance.now();
-    return false;
-  }
+  const signal = AbortSignal.timeout(timeoutMs);
+  const answer = watchOf(`${server.url}/`) ?? answers(server.url, signal);
+  const isUp = (await Promise.race([answer, aborted(signal)])) === true;
+  server.failedAt = isUp ? -Infinity : performance.now();
+  return isUp;
 }
 
 /**
@@ -151,7 +145,7 @@ async function probe(server, timeoutMs) {
 export async function readiness(server) {
   try {
     const signal = AbortSignal.timeout(READINESS_MS);
-    const response = await fetch(`${server.url}/readyz`, { cache: 'no-store', credentials: 'omit', signal });
+    const response = await send(`${server.url}/readyz`, { cache: 'no-store', credentials: 'omit', signal });
     return (await response.json()).status;
   } catch {
     return null;

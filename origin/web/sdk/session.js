@@ -1,4 +1,5 @@
 // WHIP and WHEP signalling: offer and answer, trickle ICE, and teardown.
+import { send } from './reachability.js';
 import { present } from './renewal.js';
 import { NodeError, messageOf, problem, request, withQuery } from './request.js';
 import { firstOf, pause } from './waiting.js';
@@ -221,12 +222,12 @@ export class Session {
   async #renew(source) {
     const token = source.value;
     if (!token) return;
-    const send = () => {
+    const sendToken = () => {
       const signal = AbortSignal.timeout(2 * QUERY_TIMEOUT_MS);
       return request(`${this.location}/token`, { method: 'POST', body: JSON.stringify({ token }), signal });
     };
     // With 404 the session is gone, or its node is of a release that renews none.
-    if (!(await present(source, send, this.#ending.signal, [404]))) return;
+    if (!(await present(source, sendToken, this.#ending.signal, [404]))) return;
     this.#location &&= withQuery(this.#location, { token });
     this.layers &&= withQuery(this.layers, { token });
   }
@@ -234,7 +235,7 @@ export class Session {
   /** Whether the node still has the session; null if it does not answer. */
   async exists() {
     const options = { cache: /** @type {const} */ ('no-store'), signal: AbortSignal.timeout(QUERY_TIMEOUT_MS) };
-    const answer = await fetch(this.#location ?? '', options).catch(() => null);
+    const answer = await send(this.#location ?? '', options).catch(() => null);
     return answer && answer.status < 500 ? answer.status !== 404 : null;
   }
 
@@ -292,14 +293,14 @@ export class Session {
   async fetchEndReason() {
     if (!this.#location) return null;
     const options = { method: 'DELETE', signal: AbortSignal.timeout(QUERY_TIMEOUT_MS) };
-    const answer = await fetch(this.#location, options).catch(() => null);
+    const answer = await send(this.#location, options).catch(() => null);
     return answer && !answer.ok ? (await problem(answer)).slug : null;
   }
 
   async #delete() {
     const location = this.#location;
     this.#location = null;
-    if (location) await fetch(location, { method: 'DELETE', keepalive: true }).catch(() => {});
+    if (location) await send(location, { method: 'DELETE', keepalive: true }).catch(() => {});
   }
 }
 

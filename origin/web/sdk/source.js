@@ -9,23 +9,50 @@ const RECORDED = /^(.*?)(\/vod\/(.+?)(?:\/-(?:\/~[^/]+)?\/(?:index|clip)|\/[^/]+
 const LIVE_PLAYLIST = /^(.*?)\/hls\/(.+)\/index\.m3u8$/;
 const UNITS_MS = { ms: 1, s: 1000, m: 60_000, h: 3600_000, d: 24 * 3600_000 };
 
+/** A stream below a path prefix. No stream's name has the segment `-`. */
+const PREFIXED = /^(.*?)\/-\/(.+?)\/?$/;
+/** The base URL of the node that has served this script, if one has. */
+const SCRIPT_BASE = /^(https?:.+?)(?:\/assets)?\/sdk\/[^/]+$/.exec(import.meta.url ?? '')?.[1];
+
 /**
- * The node and the stream in `https://HOST/STREAM`, or in a playlist's address, which may have a path prefix. That of a
+ * The path prefix that `url` shares with the node of the script; empty if it is elsewhere.
+ * @param {URL} url
+ * @param {string | undefined} scriptBase
+ */
+function sharedPrefix(url, scriptBase) {
+  const isBelow = scriptBase && url.href.startsWith(`${scriptBase}/`);
+  return isBelow ? scriptBase.slice(url.origin.length) : '';
+}
+
+/**
+ * Like `parseSource`, for a client's options. With `servers`, the page has named the nodes and their prefixes itself.
+ * @param {{src: string, servers?: string[]}} options
+ */
+export function sourceOf({ src, servers = [] }) {
+  return parseSource(src, window.location.href, servers.some(Boolean) ? '' : SCRIPT_BASE);
+}
+
+/**
+ * The node and the stream in `https://HOST/STREAM`, `https://HOST/PREFIX/-/STREAM` or a playlist's address. That of a
  * recording or a clip also gives a `selection`.
  * @param {string} src
  * @param {string} page
+ * @param {string} [scriptBase] a node's base URL, whose path prefix needs no mark in `src`
  */
-export function parseSource(src, page = window.location.href) {
+export function parseSource(src, page = window.location.href, scriptBase = '') {
   let url;
   try {
     url = new URL(src, page);
   } catch {
     throw new PlayerError('bad-address', `“${src}” is not a URL`);
   }
-  const [, vodPrefix, path, vodStream] = RECORDED.exec(url.pathname) ?? [];
-  const [, hlsPrefix, hlsStream] = LIVE_PLAYLIST.exec(url.pathname) ?? [];
-  const prefix = hlsPrefix ?? vodPrefix ?? '';
-  const stream = hlsStream ?? vodStream ?? url.pathname.slice(1).replace(/\/$/, '');
+  const shared = sharedPrefix(url, scriptBase);
+  const rest = url.pathname.slice(shared.length);
+  const [, vodPrefix, path, vodStream] = RECORDED.exec(rest) ?? [];
+  const [, hlsPrefix, hlsStream] = LIVE_PLAYLIST.exec(rest) ?? [];
+  const [, markedPrefix, markedStream] = PREFIXED.exec(rest) ?? [];
+  const prefix = shared + (hlsPrefix ?? vodPrefix ?? markedPrefix ?? '');
+  const stream = hlsStream ?? vodStream ?? markedStream ?? rest.slice(1).replace(/\/$/, '');
   if (!src || !url.protocol.startsWith('http') || !validName(stream)) {
     throw new PlayerError('bad-address', `expected https://HOST/STREAM, not “${src}”`);
   }

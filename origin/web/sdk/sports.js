@@ -3,11 +3,12 @@
 import { Angles } from './angles.js';
 import { Captions } from './captions.js';
 import { Replay } from './replay.js';
-import { parseSource } from './source.js';
+import { sourceOf } from './source.js';
 import { SportsMenus } from './sports-menus.js';
 
 /** @import { DataFeed } from './data.js' */
 /** @import { Player } from './player.js' */
+/** @import { SpareVideos } from './spare-videos.js' */
 /** @import { EngineContext, Kit, PlayerEvents } from './types.js' */
 
 /** A video that has shown no frame for this long stands still. */
@@ -42,14 +43,14 @@ export class Sports {
    * @param {Player} player
    * @param {Kit} kit
    * @param {DataFeed} feed
-   * @param {Pick<EngineContext, 'status' | 'token' | 'options'>} shared
+   * @param {Pick<EngineContext, 'status' | 'token' | 'options'> & {spares: SpareVideos}} shared
    */
   constructor(player, kit, feed, shared) {
     this.player = player;
     this.kit = kit;
     this.feed = feed;
     this.shared = shared;
-    this.stream = parseSource(shared.options.src).stream;
+    this.stream = sourceOf(shared.options).stream;
     for (const type of ['state', 'time', 'ad']) player.addEventListener(type, () => this.update());
   }
 

@@ -26,6 +26,8 @@ const FINE_BELOW_MS = 60;
 /** The error at which a correction starts, with and without a target. */
 const OFF_TARGET_MS = 20;
 const OFF_LOWEST_MS = 60;
+/** Where the rate must stay, an error this large is mended by a seek, but not more often than this. */
+const WITHOUT_RATE = { errorMs: 400, everyMs: 10_000 };
 
 export class Steering {
   /** @type {{until: number, lag: number}[]} */
@@ -45,6 +47,13 @@ export class Steering {
    */
   #gainedTo = [];
   #direction = 0;
+  #soughtAt = -Infinity;
+  #keepsRate;
+
+  /** @param {boolean} keepsRate for Safari's engine, in which each change of the rate freezes the video for 0.3 s */
+  constructor(keepsRate = false) {
+    this.#keepsRate = keepsRate;
+  }
 
   /**
    * Starts over at the live edge.
@@ -106,11 +115,25 @@ export class Steering {
   }
 
   /**
+   * Whether a seek is to do what the rate may not. A yes counts as such a seek.
+   * @param {number} behindMs how far the playhead is behind the place that it could seek to
+   * @param {boolean} isTarget whether it must not be ahead either
+   * @param {number} now
+   */
+  takeCorrection(behindMs, isTarget, now) {
+    const errorMs = isTarget ? Math.abs(behindMs) : behindMs;
+    const isDue = this.#keepsRate && errorMs > WITHOUT_RATE.errorMs && now - this.#soughtAt > WITHOUT_RATE.everyMs;
+    if (isDue) this.#soughtAt = now;
+    return isDue;
+  }
+
+  /**
    * The playback rate.
    * @param {number} behindMs how far the playhead is behind its goal
    * @param {boolean} isTarget whether the goal is a target latency that other viewers share
    */
   rate(behindMs, isTarget) {
+    if (this.#keepsRate) return 1;
     if (Math.sign(behindMs) !== this.#direction) this.#direction = 0;
     if (Math.abs(behindMs) > (isTarget ? OFF_TARGET_MS : OFF_LOWEST_MS)) this.#direction = Math.sign(behindMs);
     return 1 + this.#direction * (Math.abs(behindMs) < FINE_BELOW_MS ? RATE_STEP_FINE : RATE_STEP);

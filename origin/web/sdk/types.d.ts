@@ -6,6 +6,7 @@ import type { KIT } from './kit.js';
 import type { Notices } from './notices.js';
 import type { Paywall } from './paywall.js';
 import type { PlaybackState } from './playback-state.js';
+import type { PolicyWatch } from './policy.js';
 import type { Reports } from './reports.js';
 import type { Route } from './route.js';
 import type { StreamStatus } from './status.js';
@@ -290,6 +291,7 @@ export interface PlayerParts {
   feed: DataFeed;
   paywall: Paywall;
   notices: Notices;
+  policy: PolicyWatch;
   reports: Reports;
 }
 
@@ -307,6 +309,8 @@ export interface EngineContext {
   isWaiting: boolean;
   /** Whether another engine can take over. */
   hasFallback: boolean;
+  /** Whether only the video is wanted. */
+  isSilent?: boolean;
   /** Plays the element, within the browser's autoplay policy. */
   resume(): void;
   /** The highest resolution that the viewer wants. */

@@ -1,4 +1,5 @@
 // The statistics of a WHEP connection, and what they say about the stream.
+import { DecoderWatch } from './decoder-watch.js';
 import { codecOf, pathOf } from './session.js';
 
 /** @import { Measurement } from './types.js' */
@@ -22,6 +23,7 @@ export class WebRtcStats {
   audioBufferMs = null;
   /** Whether the node seems to leave out frames for the link's sake: packets were lost, and the video keeps stopping. */
   isLinkNarrow = false;
+  decoder = new DecoderWatch();
   #audio = { buffered: 0, emitted: 0 };
   #pc;
   /** @type {Record<'at' | 'bytes' | 'frames' | 'deltas' | 'freezes' | 'buffered' | 'emitted' | 'packets', number>[]} */
@@ -53,6 +55,7 @@ export class WebRtcStats {
     const inbound = [...report.values()].filter((one) => one.type === 'inbound-rtp');
     const [video, audio] = ['video', 'audio'].map((kind) => inbound.find((one) => one.kind === kind));
     this.#measureAudio(audio);
+    this.decoder.note(performance.now(), Boolean(globalThis.document?.hidden), video);
     const frames = video?.framesDecoded ?? 0;
     const now = {
       at: performance.now(),

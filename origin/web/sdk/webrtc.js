@@ -78,6 +78,7 @@ export class WebRtcEngine {
       if (waits) waitingRequests -= 1;
       done();
     });
+    route.answeredAt = performance.now();
     for (;;) {
       await this.#receive(signal);
       if (!this.#next || signal.aborted) return;
@@ -255,6 +256,8 @@ export class WebRtcEngine {
       throw new PlayerError('unsupported', 'WebRTC cannot carry the video to this browser');
     }
     const measured = await stats.measure();
+    if (stats.decoder.hasFailed)
+      throw new PlayerError('unsupported', 'it decodes none of the video that comes by WebRTC');
     const excessMs = stats.audioBufferMs === null ? null : stats.audioBufferMs - (status.targetMs ?? 0);
     if (this.#backlog.isDue(performance.now(), excessMs, measured.stats, stats.isLinkNarrow)) this.#renew?.();
     return measured;

@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { assertAdapts, assertShare, width } from '../lib/adaptation.mjs';
 import { narrowDown } from '../lib/badlink.mjs';
 import { read, waitForAudio, waitForFrames } from '../lib/browser.mjs';
+import { choose } from '../lib/controls.mjs';
 import { publishRtmp } from '../lib/encoders.mjs';
 import { WEBRTC_PORTS } from '../lib/node.mjs';
 import { publishPattern, useFixture } from '../lib/fixture.mjs';
@@ -19,19 +20,16 @@ test('a viewer switches layers without reconnecting: by choice, and while its li
   await waitForFrames(player, 'whep');
   // The largest layer is the default.
   await width(player, 640);
+  const choices = player.getByRole('menuitemradio', { includeHidden: true });
   await until('both layers are listed', async () => {
     await player.locator('headwater-player').hover();
     await player.mouse.move(0, 0);
-    return (await player.getByLabel('Quality').locator('option').count()) === 3;
+    return (await choices.count()) === 3;
   });
-  assert.deepEqual(await player.getByLabel('Quality').locator('option').allTextContents(), [
-    'Auto: 360p',
-    '360p',
-    '180p',
-  ]);
-  await player.getByLabel('Quality').selectOption('180p');
+  assert.deepEqual(await choices.allTextContents(), ['Auto: 360p', '360p', '180p']);
+  await choose(player, 'Quality', '180p');
   await width(player, 320);
-  await player.getByLabel('Quality').selectOption('auto');
+  await choose(player, 'Quality', 'Auto');
   await width(player, 640);
   assert.equal((await read(player, 'whep')).reconnects, 0);
   assert.deepEqual(player.failures, []);

@@ -1,10 +1,13 @@
 // The demo's match page, and events that a page publishes.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { choose } from '../lib/controls.mjs';
 import { openCustomer, untilElement } from '../lib/customer.mjs';
+import { DEVICES, findFaults, showControls } from '../lib/devices.mjs';
 import { useFixture } from '../lib/fixture.mjs';
 import { segmentWith } from '../lib/match.mjs';
 import { checkScreen } from '../lib/screens.mjs';
+import { until } from '../lib/wait.mjs';
 
 const fixture = useFixture('match', {
   fullScale: true,
@@ -16,7 +19,7 @@ test('a visitor sees the score, changes the camera, replays and chats', async (t
   const page = await fixture.open('page', '/examples/match/match/main');
   t.after(() => page.context().close());
   await page.locator('#score', { hasText: /Red \d : \d Blue/ }).waitFor();
-  await page.getByLabel('Captions').selectOption('Deutsch');
+  await choose(page, 'Captions', 'Deutsch');
   await page.getByLabel('Message').fill('Offside!');
   await page.keyboard.press('Enter');
   await page.getByRole('log').getByText('Offside!').waitFor();
@@ -26,6 +29,38 @@ test('a visitor sees the score, changes the camera, replays and chats', async (t
   await page.getByRole('button', { name: 'goal camera', pressed: true }).waitFor();
   await page.locator('#score', { hasText: /Red \d : \d Blue/ }).waitFor();
   await checkScreen(page, 'match');
+});
+
+/** Runs in the page: how many lines lie between the caption and the video's lower edge. */
+function linesBelowCaption() {
+  const cue = document.querySelector('headwater-player').video.textTracks[0]?.cues[0];
+  return cue ? -cue.line - cue.text.split('\n').length : null;
+}
+
+test('on a phone, menus are sheets, and captions rise only for the controls', async (t) => {
+  const { viewport } = DEVICES.small;
+  const page = await fixture.open('phone', '/examples/match/match/main', DEVICES.small);
+  t.after(() => page.context().close());
+  await until('a caption is at the bottom', async () => (await page.evaluate(linesBelowCaption)) === 0);
+  await until('it is above the controls', async () => {
+    await showControls(page);
+    return (await page.evaluate(linesBelowCaption)) > 0;
+  });
+  assert.deepEqual(await findFaults(page), []);
+  await showControls(page);
+  await page.getByRole('button', { name: 'Captions' }).tap();
+  const { y, width, height } = await page.getByRole('dialog', { name: 'Captions' }).boundingBox();
+  assert.deepEqual([width, Math.round(y + height)], [viewport.width, viewport.height]);
+  // The second half of a double tap is made in the page, so that no load can delay it.
+  await page.evaluate(() => {
+    const below = document.querySelector('#again');
+    below.addEventListener('click', () => (window.isHit = true));
+    document.addEventListener('click', () => below.click(), { once: true });
+  });
+  await page.getByRole('menuitemradio', { name: 'Captions off' }).tap();
+  await page.getByRole('dialog').waitFor({ state: 'hidden' });
+  assert.equal(await page.evaluate(() => window.isHit), undefined, 'what the menu has covered gets no tap');
+  assert.equal(await page.evaluate(linesBelowCaption), null);
 });
 
 test('a page’s publisher sends events, and learns why one is refused', async (t) => {

@@ -15,7 +15,7 @@ import { KEYS, sign } from '../lib/tokens.mjs';
 import { OUT, report } from '../lib/wait.mjs';
 
 const PROJECT = path.join(OUT, 'react');
-/** What a page that plays live may load, gzipped. */
+/** What a page that plays live may load, as the node sends it. TCP's first two round trips carry that much. */
 const SCRIPT_BYTES_MAX = 43_700;
 const TYPES = { '.html': 'text/html', '.js': 'text/javascript' };
 
@@ -86,6 +86,7 @@ function page({ label, functionToken, ...props }) {
   return (
     <StrictMode>
       <HeadwaterPlayer ref={player} className="wide" hidden={false} autoplay texts={{ play: 'Los' }} token={token}
+        drm={{ 'com.widevine.alpha': { getLicence: async () => new ArrayBuffer(0) } }}
         onState={note} onError={note} {...props}>
         <p slot="overlay">Lot 7</p>
       </HeadwaterPlayer>
@@ -292,8 +293,10 @@ test('a page that plays live loads one small script', async () => {
     loaded.filter((name) => name.startsWith('/sdk/')),
     ['/sdk/headwater.js'],
   );
-  const bytes = gzipSync(await download(`${fixture.node.url}/sdk/headwater.js`), { level: 9 }).length;
-  report('package-size', { bytes });
-  assert.ok(bytes <= SCRIPT_BYTES_MAX, `${bytes} bytes`);
+  const url = `${fixture.node.url}/sdk/headwater.js`;
+  const bytes = await page.evaluate((name) => performance.getEntriesByName(name)[0].encodedBodySize, url);
+  // Browsers ask for Brotli only by HTTPS and on their own machine.
+  report('package-size', { bytes, gzipped: gzipSync(await download(url), { level: 9 }).length });
+  assert.ok(bytes > 0 && bytes <= SCRIPT_BYTES_MAX, `${bytes} bytes`);
   await page.context().close();
 });

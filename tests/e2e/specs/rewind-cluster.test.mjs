@@ -1,6 +1,7 @@
 // Languages and the past at relays, through a failover, with encryption, and after a stream's end.
 import assert from 'node:assert/strict';
 import { before, test } from 'node:test';
+import { choose } from '../lib/controls.mjs';
 import { moreFrames, openCustomer, untilElement } from '../lib/customer.mjs';
 import { useFixture } from '../lib/fixture.mjs';
 import { startNode } from '../lib/node.mjs';
@@ -39,7 +40,7 @@ test('a language that a node cannot convert is refused by WHEP, and plays by HTT
   await playsLive(page, 'webrtc');
   const [refusal] = await Promise.all([
     page.waitForResponse((response) => response.url().includes('language=de')),
-    page.getByLabel('Audio language').selectOption('Deutsch'),
+    choose(page, 'Audio language', 'Deutsch'),
   ]);
   assert.equal(refusal.status(), 422);
   assert.match((await refusal.json()).detail, /cannot be converted to Opus/);

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { choose } from '../lib/controls.mjs';
 import { moreFrames, openCustomer, propertiesOf } from '../lib/customer.mjs';
 import { useFixture } from '../lib/fixture.mjs';
 import { secondsOr } from '../lib/options.mjs';
@@ -83,7 +84,7 @@ test('each protocol plays the chosen language', async (t) => {
     const page = await watch(t, protocol, '/match', `autoplay muted protocol="${protocol}" language="de-CH"`);
     await playsLive(page, protocol);
     await speaks(page, 'de');
-    await page.getByLabel('Audio language').selectOption('English');
+    await choose(page, 'Audio language', 'English');
     await speaks(page, 'en');
     await page.context().close();
   }
@@ -113,7 +114,7 @@ test('a recording plays over a pause to its end, seeks, and plays again', async 
     'shows that frame',
     ({ state, mediaTime }) => state === 'paused' && Math.abs(mediaTime - first - 3000) < 150,
   );
-  await page.getByLabel('Audio language').selectOption('Deutsch');
+  await choose(page, 'Audio language', 'Deutsch');
   await sleep(1000);
   assert.equal((await propertiesOf(page, 'player', 'state')).state, 'paused');
   await checkScreen(page, 'recording');
@@ -206,7 +207,7 @@ test('a clip that comes into view shows its first frame, its length and its lang
   assert.ok(Math.abs(closest - 7.5) < 2, `ffmpeg finds it most like the frames in the middle: ${likeness}`);
   await checkScreen(page, 'preloaded');
 
-  await page.getByLabel('Audio language').selectOption('Deutsch');
+  await choose(page, 'Audio language', 'Deutsch');
   await call(page, 'seek', from + 1000);
   await page.getByRole('button', { name: 'Start playing' }).click();
   await playsAt(page, from + 1000);
@@ -250,7 +251,7 @@ test('by keyboard alone, a viewer goes back, changes the language and returns to
   await speaks(page, 'en');
 
   await tabTo(page, 'Audio language');
-  await page.keyboard.press('ArrowDown');
+  for (const key of ['Enter', 'ArrowDown', 'Escape', 'Enter', 'ArrowDown', 'Enter']) await page.keyboard.press(key);
   await speaks(page, 'de');
   const { mediaTime, live } = await propertiesOf(page, 'player', 'mediaTime', 'live');
   assert.ok(!live && Date.now() - mediaTime > (BACK_S - 2) * 1000, 'it has kept its place');

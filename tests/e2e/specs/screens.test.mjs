@@ -59,9 +59,9 @@ test('the player works by keyboard', async () => {
 test('only the configured sites may embed the player', async () => {
   // The player shows no latency below 10 ms, which loopback reaches without a target.
   const address = `${fixture.node.url}/embed/demo?target-latency=300ms`;
-  const html = `<iframe src="${address}" allow="autoplay; fullscreen"></iframe>`;
+  const html = `<iframe src="${address}" width="640" allow="autoplay; fullscreen"></iframe>`;
   const page = await open(fixture.browser, 'screens-iframe', `${allowed.url}/site?${new URLSearchParams({ html })}`);
-  await page.frameLocator('iframe').getByText('Live ·').waitFor();
+  await page.frameLocator('iframe').getByText('Latency').waitFor();
   await page.context().close();
   const foreign = await open(fixture.browser, 'screens-foreign', `${other.url}/site?${new URLSearchParams({ html })}`);
   await until('the browser shows its error page instead', () => foreign.frames()[1]?.url().startsWith('chrome-error:'));

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { choose } from '../lib/controls.mjs';
 import { moreFrames, openCustomer, untilElement } from '../lib/customer.mjs';
 import { useFixture } from '../lib/fixture.mjs';
 import { FRAME_MS, GOP_MS, dateOfZero, defineDrawn, post, publishCamera, segmentWith } from '../lib/match.mjs';
@@ -421,7 +422,7 @@ test('a viewer changes to a slower encoder’s angle, and replays from either wi
   assert.equal(await page.evaluate(() => window.player.replay({ to: Date.now() - 3_600_000 })), false);
   await untilLogged(page, 'error', ({ code }) => code === 'no-replay');
 
-  await page.getByLabel('Camera').selectOption('goal');
+  await choose(page, 'Camera', 'goal');
   await untilLogged(page, 'angle', ({ angle }) => angle === 'match/goal');
   await goal.kill();
   await untilLogged(page, 'angle', ({ angle }) => angle === 'match/main');

@@ -75,6 +75,15 @@ export class FakeElement extends EventTarget {
     this.#attributes.delete(name);
   }
 
+  toggleAttribute(name, isOn) {
+    if (isOn) this.setAttribute(name, '');
+    else this.removeAttribute(name);
+  }
+
+  getRootNode() {
+    return document;
+  }
+
   append(...nodes) {
     for (const node of nodes) {
       this.#nodes.push(node);
@@ -104,7 +113,7 @@ export class FakeElement extends EventTarget {
   }
 
   attachShadow() {
-    this.shadowRoot = Object.assign(new FakeElement(), { parentElement: this });
+    this.shadowRoot = Object.assign(new FakeElement(), { parentElement: this, adoptedStyleSheets: [] });
     return this.shadowRoot;
   }
 

@@ -20,6 +20,8 @@ export class WebRtcStack {
   disconnectsAfterMs = 5000;
   /** As without a usable network. */
   failsAtOnce = false;
+  /** Whether the video that arrives gives frames. */
+  decodesVideo = true;
   /** What a sender's statistics report. */
   qualityLimitationReason = 'none';
   fractionLost = 0;
@@ -64,16 +66,24 @@ class Transceiver {
     this.receiver.track.newestFrame = { timestamp: Date.now(), rtpTimestamp };
   }
 
-  stats({ qualityLimitationReason, fractionLost }) {
+  stats({ qualityLimitationReason, fractionLost, decodesVideo }) {
     const { kind, frames } = this;
     const packets = frames * PACKETS_PER_FRAME;
     const bytes = packets * PACKET_BYTES;
     const common = { id: `rtp-${kind}`, kind, codecId: `codec-${kind}` };
     const codec = { id: common.codecId, type: 'codec', ...CODECS[kind] };
     if (!this.isSender) {
+      // Browsers report a received stream from its first packet on.
+      if (frames === 0) return [];
       return [
         codec,
-        { ...common, type: 'inbound-rtp', packetsReceived: packets, bytesReceived: bytes, framesDecoded: frames },
+        {
+          ...common,
+          type: 'inbound-rtp',
+          packetsReceived: packets,
+          bytesReceived: bytes,
+          framesDecoded: decodesVideo ? frames : 0,
+        },
       ];
     }
     const sent = { packetsSent: packets, bytesSent: bytes, framesEncoded: frames, framesSent: frames };

@@ -12,6 +12,7 @@ export class FakeRoomSocket extends EventTarget {
 
   readyState = FakeRoomSocket.CONNECTING;
   #network;
+  #node;
   #cluster;
   #stream;
   #grant;
@@ -24,6 +25,7 @@ export class FakeRoomSocket extends EventTarget {
   }
 
   send(text) {
+    if (!this.#node.isUp) return;
     const { kind, id, token } = JSON.parse(text);
     if (kind === 'ping') this.#deliver({ kind: 'pong' });
     else this.#deliver({ kind: 'receipt', id, ...(kind === 'token' ? this.#renew(token) : { accepted: true }) });
@@ -42,6 +44,7 @@ export class FakeRoomSocket extends EventTarget {
       this.close(CLOSED_ABNORMALLY);
       return;
     }
+    this.#node = node;
     this.#cluster = node.cluster;
     this.#stream = url.pathname.replace('/rooms/', '');
     try {

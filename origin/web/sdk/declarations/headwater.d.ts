@@ -1,3 +1,35 @@
+declare class Fullscreen {
+	#private;
+	/**
+	 * @param {HTMLElement} host
+	 * @param {HTMLVideoElement} video
+	 * @param {() => void} onChange
+	 */
+	constructor(host: HTMLElement, video: HTMLVideoElement, onChange: () => void);
+	get isOn(): boolean;
+	/** An iframe's window is too small to fill, so it needs the permission, or Safari's full screen for the bare video. */
+	get isPossible(): boolean;
+	toggle(): void;
+	/** Turns a phone's screen to the video's shape, even if its rotation is locked. Leaving full screen undoes that. */
+	turnScreen(): void;
+	leaveWindow(): void;
+}
+declare class Shape {
+	#private;
+	/** An empty box in the flow. The element's own `aspect-ratio` and `max-height` stay free for the page. */
+	element: HTMLDivElement;
+	/**
+	 * @param {HTMLElement} host
+	 * @param {HTMLVideoElement} video
+	 */
+	constructor(host: HTMLElement, video: HTMLVideoElement);
+	/**
+	 * The last shape stays while there is no video, as during a reconnect.
+	 * @param {number} width
+	 * @param {number} height
+	 */
+	take(width: number, height: number): void;
+}
 declare class DataFeed {
 	#private;
 	/**
@@ -192,6 +224,8 @@ declare class Route {
 	} | null;
 	/** True if no node answered in the last round of probes. */
 	allDown: boolean;
+	/** When the node last answered an engine's request. */
+	answeredAt: number;
 	/**
 	 * Media that is not reported through `noteActivity`: `progress` changes while it arrives, and `onSilence` is called
 	 * when it has stopped although it `isSteady`.
@@ -209,6 +243,8 @@ declare class Route {
 	constructor(servers: Servers, onChange?: () => void);
 	get server(): Server;
 	get several(): boolean;
+	/** For how long a request has been pending without a sign of the node. */
+	get silenceMs(): number;
 	/** Aborted when the player leaves the current node. */
 	get leaving(): AbortSignal;
 	/** The other nodes, except those that failed recently. */
@@ -228,6 +264,8 @@ declare class Route {
 	stop(): void;
 	/** Records that the node has sent something. */
 	noteActivity(): void;
+	/** Records that the node answers again, which ends a search for another. */
+	noteReturn(): void;
 	/** Marks a request as pending until the returned function is called. */
 	trackRequest(): () => void;
 	/**
@@ -827,6 +865,8 @@ interface EngineContext {
 	isWaiting: boolean;
 	/** Whether another engine can take over. */
 	hasFallback: boolean;
+	/** Whether only the video is wanted. */
+	isSilent?: boolean;
 	/** Plays the element, within the browser's autoplay policy. */
 	resume(): void;
 	/** The highest resolution that the viewer wants. */
@@ -1098,7 +1138,9 @@ declare const MESSAGES: {
 	"no-rewind": string;
 	"no-replay": string;
 	"no-angle": string;
+	offline: string;
 	unreachable: string;
+	"blocked-by-policy": string;
 	"media-unreachable": string;
 	overloaded: string;
 	"playback-failed": string;
@@ -1112,7 +1154,7 @@ export type ErrorCode = keyof typeof MESSAGES;
 /** @typedef {keyof typeof MESSAGES} ErrorCode */
 /** The `detail` of a player's or a room's `error` event. */
 export declare class PlayerError extends Error {
-	code: "access-unavailable" | "autoplay-blocked" | "bad-address" | "insecure-source" | "kicked" | "media-unreachable" | "no-angle" | "no-answer" | "no-licence" | "no-recording" | "no-replay" | "no-rewind" | "no-token" | "not-allowed" | "not-connected" | "not-live" | "overloaded" | "payment-required" | "playback-failed" | "slow-connection" | "stream-ended" | "token-expired" | "token-invalid" | "token-required" | "unreachable" | "unsupported" | "wrong-clock";
+	code: "access-unavailable" | "autoplay-blocked" | "bad-address" | "blocked-by-policy" | "insecure-source" | "kicked" | "media-unreachable" | "no-angle" | "no-answer" | "no-licence" | "no-recording" | "no-replay" | "no-rewind" | "no-token" | "not-allowed" | "not-connected" | "not-live" | "offline" | "overloaded" | "payment-required" | "playback-failed" | "slow-connection" | "stream-ended" | "token-expired" | "token-invalid" | "token-required" | "unreachable" | "unsupported" | "wrong-clock";
 	reason: string;
 	/** Whether the player has stopped. */
 	fatal: boolean;
@@ -1155,6 +1197,8 @@ declare class Captions {
 	/** @param {Sports} sports */
 	constructor(sports: Sports);
 	toggle(): void;
+	/** @param {number} coveredPx the height of the controls that are shown at the bottom */
+	keepAbove(coveredPx: number): void;
 	update(): void;
 	/** Captions follow the audio, which stays live during a replay. */
 	show(): void;
@@ -1194,7 +1238,9 @@ export declare const PLAYER_TEXTS: {
 	"no-rewind": string;
 	"no-replay": string;
 	"no-angle": string;
+	offline: string;
 	unreachable: string;
+	"blocked-by-policy": string;
 	"media-unreachable": string;
 	overloaded: string;
 	"playback-failed": string;
@@ -1260,6 +1306,15 @@ declare class SportsMenus {
 	 */
 	show(host: HTMLElement, place: HTMLElement, text: Translate): void;
 }
+declare class SpareVideos {
+	#private;
+	/** Call it during a gesture. */
+	unlock(): void;
+	/** The one that has been free the longest. */
+	take(): HTMLVideoElement;
+	/** @param {HTMLVideoElement} video without a source, and off the page */
+	giveBack(video: HTMLVideoElement): void;
+}
 declare class Sports {
 	#private;
 	player: Player;
@@ -1274,7 +1329,9 @@ declare class Sports {
 		TrackBuffer: typeof TrackBuffer;
 	};
 	feed: DataFeed;
-	shared: Pick<EngineContext, "options" | "status" | "token">;
+	shared: Pick<EngineContext, "options" | "status" | "token"> & {
+		spares: SpareVideos;
+	};
 	stream: string;
 	/** @type {Captions} */
 	captions: Captions;
@@ -1292,9 +1349,11 @@ declare class Sports {
 	 * @param {Player} player
 	 * @param {Kit} kit
 	 * @param {DataFeed} feed
-	 * @param {Pick<EngineContext, 'status' | 'token' | 'options'>} shared
+	 * @param {Pick<EngineContext, 'status' | 'token' | 'options'> & {spares: SpareVideos}} shared
 	 */
-	constructor(player: Player, kit: Kit, feed: DataFeed, shared: Pick<EngineContext, "status" | "token" | "options">);
+	constructor(player: Player, kit: Kit, feed: DataFeed, shared: Pick<EngineContext, "status" | "token" | "options"> & {
+		spares: SpareVideos;
+	});
 	/** Whether the player must show nothing over its own video. */
 	get isBlocked(): boolean;
 	/** Follows the player's state and the viewer's choices. */
@@ -1444,17 +1503,26 @@ export declare class Player extends PlayerBase {
 	/** Asks the node for `qualities` again, as when a menu opens. */
 	refreshQualities(): Promise<void>;
 }
+type Host = HTMLElement & {
+	play(): void;
+	quality: string;
+	language: string | null;
+};
 declare class Controls {
 	#private;
 	video: HTMLVideoElement;
-	/** @param {HTMLElement & {play(): void, quality: string, language: string | null}} host */
-	constructor(host: HTMLElement & {
-		play(): void;
-		quality: string;
-		language: string | null;
-	});
-	/** @param {Player} player */
-	attach(player: Player): void;
+	/** @type {Player | null} */
+	player: Player | null;
+	/** Whether the viewer has muted or unmuted. */
+	hasChosenAudio: boolean;
+	shape: Shape;
+	fullscreen: Fullscreen;
+	/** @type {Translate} */
+	text: Translate;
+	/** @param {Host} host */
+	constructor(host: Host);
+	/** @param {Player | null} player */
+	attach(player: Player | null): void;
 	/** Those that replace the English ones. */
 	get texts(): Partial<{
 		"bad-address": string;
@@ -1475,7 +1543,9 @@ declare class Controls {
 		"no-rewind": string;
 		"no-replay": string;
 		"no-angle": string;
+		offline: string;
 		unreachable: string;
+		"blocked-by-policy": string;
 		"media-unreachable": string;
 		overloaded: string;
 		"playback-failed": string;
@@ -1547,7 +1617,9 @@ declare class Controls {
 		"no-rewind": string;
 		"no-replay": string;
 		"no-angle": string;
+		offline: string;
 		unreachable: string;
+		"blocked-by-policy": string;
 		"media-unreachable": string;
 		overloaded: string;
 		"playback-failed": string;
@@ -1603,6 +1675,9 @@ declare class Controls {
 	/** The element whose audio the viewer hears. */
 	get audible(): HTMLVideoElement;
 	get sports(): Sports | null | undefined;
+	get isOver(): boolean;
+	get isStopped(): boolean;
+	get isInPicture(): boolean;
 	togglePlay(): void;
 	toggleMute(): void;
 	/** @param {number} volume from 0 to 1 */
@@ -1705,6 +1780,7 @@ declare const PUBLISHER_MESSAGES: {
 	"event-refused": string;
 	"no-answer": string;
 	unreachable: string;
+	"blocked-by-policy": string;
 	"media-unreachable": string;
 	"turn-failed": string;
 	"access-unavailable": string;
@@ -1717,7 +1793,7 @@ export type PublisherErrorCode = keyof typeof PUBLISHER_MESSAGES;
 /** @typedef {keyof typeof PUBLISHER_MESSAGES} PublisherErrorCode */
 /** The `detail` of a publisher's `error` event. */
 export declare class PublisherError extends Error {
-	code: "access-unavailable" | "bad-address" | "camera-unplugged" | "capture-failed" | "cpu-overloaded" | "device-busy" | "device-missing" | "device-suspended" | "event-refused" | "insecure-page" | "insecure-source" | "kicked" | "media-unreachable" | "microphone-unplugged" | "no-answer" | "no-camera" | "no-frames" | "no-microphone" | "no-token" | "not-allowed" | "overloaded" | "permission-denied" | "publishing-failed" | "refused" | "screen-denied" | "stream-busy" | "taken-over" | "token-expired" | "token-invalid" | "token-required" | "turn-failed" | "unreachable" | "unsupported" | "weak-uplink";
+	code: "access-unavailable" | "bad-address" | "blocked-by-policy" | "camera-unplugged" | "capture-failed" | "cpu-overloaded" | "device-busy" | "device-missing" | "device-suspended" | "event-refused" | "insecure-page" | "insecure-source" | "kicked" | "media-unreachable" | "microphone-unplugged" | "no-answer" | "no-camera" | "no-frames" | "no-microphone" | "no-token" | "not-allowed" | "overloaded" | "permission-denied" | "publishing-failed" | "refused" | "screen-denied" | "stream-busy" | "taken-over" | "token-expired" | "token-invalid" | "token-required" | "turn-failed" | "unreachable" | "unsupported" | "weak-uplink";
 	reason: string;
 	/** Whether the publisher has stopped. */
 	fatal: boolean;
@@ -1931,6 +2007,7 @@ export declare const PUBLISHER_TEXTS: {
 	"event-refused": string;
 	"no-answer": string;
 	unreachable: string;
+	"blocked-by-policy": string;
 	"media-unreachable": string;
 	"turn-failed": string;
 	"access-unavailable": string;

@@ -1,0 +1,34 @@
+// Gives an element the shape of its video, and a width in layouts that ask the content for one.
+import { create } from './dom.js';
+
+/** Renditions of one video differ this much by rounding, which must not move the page. */
+const TOLERANCE = 0.02;
+
+export class Shape {
+  /** An empty box in the flow. The element's own `aspect-ratio` and `max-height` stay free for the page. */
+  element = create('div', { class: 'shape' });
+  #ratio = 0;
+  #host;
+
+  /**
+   * @param {HTMLElement} host
+   * @param {HTMLVideoElement} video
+   */
+  constructor(host, video) {
+    this.#host = host;
+    video.addEventListener('resize', () => this.take(video.videoWidth, video.videoHeight));
+  }
+
+  /**
+   * The last shape stays while there is no video, as during a reconnect.
+   * @param {number} width
+   * @param {number} height
+   */
+  take(width, height) {
+    const ratio = width / height;
+    if (!width || !height || Math.abs(ratio - this.#ratio) < ratio * TOLERANCE) return;
+    this.#ratio = ratio;
+    this.element.style.setProperty('--shape', `${width} / ${height}`);
+    this.#host.toggleAttribute('upright', ratio < 1);
+  }
+}
