@@ -2,9 +2,10 @@
 // path that fits a file counts. A name with `::` is a module of `tests/tests/nodes`; the others are specs.
 // A spec also concerns the files that it imports, which need no row.
 
-const PLAYER = 'behind drain element library loss pages renewal rewind rewind-cluster slow-publisher starts tokens';
+const PLAYER =
+  'behind devices drain element journey library loss pages renewal rewind rewind-cluster slow-publisher starts tokens';
 const PUBLISHER = 'element layers pages publisher static-screen studio';
-const ROOM_PAGES = 'match rooms screens';
+const ROOM_PAGES = 'devices match rooms screens';
 const SALE_PAGES = 'sale-bidder sale-clerk';
 
 export const CONCERNS = {
@@ -43,7 +44,7 @@ export const CONCERNS = {
   'origin/src/backup/': 'cluster::rooms::backup::',
   'origin/src/demo/': 'match rooms screens',
 
-  'origin/web/': 'pages screens tokens',
+  'origin/web/': 'devices pages screens tokens',
   'origin/web/auction.html': ROOM_PAGES,
   'origin/web/board.html': 'sale-bidder',
   'origin/web/check.html': 'check',
@@ -54,15 +55,15 @@ export const CONCERNS = {
   'origin/web/sale.html': 'sale-bidder',
   'origin/web/stage.html': 'screens studio',
   'origin/web/watch.html': ROOM_PAGES,
-  'origin/web/css/bidder': 'sale-bidder',
+  'origin/web/css/bidder': 'devices sale-bidder',
   'origin/web/css/board': 'sale-bidder',
   'origin/web/css/check': 'check',
   'origin/web/css/clerk': 'sale-clerk',
-  'origin/web/css/match': 'match screens',
+  'origin/web/css/match': 'devices match screens',
   'origin/web/css/room': ROOM_PAGES,
   'origin/web/css/sale': SALE_PAGES,
   'origin/web/js/auction': ROOM_PAGES,
-  'origin/web/js/bidder': 'sale-bidder',
+  'origin/web/js/bidder': 'devices journey sale-bidder',
   'origin/web/js/board': 'sale-bidder',
   'origin/web/js/chat': ROOM_PAGES,
   'origin/web/js/check': 'check',
@@ -99,7 +100,7 @@ export const CONCERNS = {
   'origin/web/sdk/reconnection': PUBLISHER,
   'origin/web/sdk/recorded': 'recorded rewind rewind-cluster',
   'origin/web/sdk/replay': 'match sports',
-  'origin/web/sdk/room': 'element match renewal rooms',
+  'origin/web/sdk/room': 'element journey match renewal rooms',
   'origin/web/sdk/slate': 'monetize',
   'origin/web/sdk/sports': 'match sports',
   'origin/web/sdk/steering': 'operations',

@@ -28,6 +28,15 @@ run_long_players() {
   prepare_e2e && SPEC_TIMEOUT_MS=3600000 step players run_specs "${NAMES[@]/#/../long/}"
 }
 
+describe 'long phones' '--release' '5 min' \
+  "A bidder's journey in Chromium and WebKitGTK, against its goal. Then screenshots of the pages beside Mux Player."
+run_long_phones() {
+  TEST_OPTIONS+=' strict'
+  step "set up WebKit" need_apt Xvfb=xvfb openbox=openbox WebKitWebDriver=webkit2gtk-driver &&
+    step "set up Mux Player" npm install --prefix "$OUT/mux" --silent --no-audit --no-fund @mux/mux-player@3.14.1 &&
+    prepare_e2e && step chromium run_specs devices journey && step "WebKit and Mux" run_specs ../long/phones
+}
+
 describe 'long starts' '[NAME…] --count=20 --release' '1 h' \
   'HLS players start at random moments. NAME selects players, publishers or loads: shaka, ffmpeg, busy.'
 run_long_starts() {

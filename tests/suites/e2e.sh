@@ -5,8 +5,8 @@
 # so the two lists run side by side. Those of the second list need little CPU.
 E2E_UNTIMED=(check console dash rewind-cluster data manual operations package pages rewind rooms sale sale-bidder
   sale-clerk screens studio tutorial vendors)
-E2E_LIGHT=(access api asleep auction-house badlink deploy events https-load openid record recorded reference remotes
-  renewal resume sale-api settings settings-outages sources subsamples)
+E2E_LIGHT=(access api asleep auction-house badlink deploy devices element events https-load journey openid record
+  recorded reference remotes renewal resume sale-api settings settings-outages sources subsamples)
 SPEC_TIMEOUT_MS=900000
 
 describe e2e '[FILE…] --release' '30 min' \

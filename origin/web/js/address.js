@@ -15,6 +15,16 @@ export function tokenOfPage() {
   return query.get('token') || query.get('jwt');
 }
 
+/**
+ * The page that checks this device, with this page's token and nodes.
+ * @param {string} stream
+ */
+export function checkAddress(stream) {
+  const given = [...new URLSearchParams(window.location.search)];
+  const kept = given.filter(([name]) => ['token', 'jwt', 'servers', 'target-latency'].includes(name));
+  return `/check/${stream}${kept.length > 0 ? `?${new URLSearchParams(kept)}` : ''}`;
+}
+
 /** IP addresses and names that are local to one network. */
 const PRIVATE = /^\[|^[\d.]+$|^[^.]+$|\.(home|lan|local|internal|localhost|home\.arpa)$/;
 /** Public suffixes such as `co.uk` and `com.au`. */

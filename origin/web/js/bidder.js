@@ -1,8 +1,10 @@
 // The bidder's page.
+import { checkAddress } from './address.js';
 import { keepScreenOn } from './awake.js';
 import { showAccount } from './bidder-account.js';
 import { Bids } from './bidder-bids.js';
 import { showCatalogue } from './bidder-catalogue.js';
+import { followLayout } from './bidder-layout.js';
 import { showLot } from './bidder-lot.js';
 import { showPurchases } from './bidder-purchases.js';
 import { startSheet } from './bidder-sheet.js';
@@ -19,6 +21,8 @@ const { room, stream, fetchAsListener } = joinSale('sale');
 const sale = new SaleState(room, publicLots(fetchAsListener));
 const bids = new Bids(room, stream, () => sale.repaint());
 
+followLayout();
+find('#check', HTMLAnchorElement).href = checkAddress(stream);
 showHouse(room, sale);
 const choose = showLot(room, sale, bids);
 const openSheet = startSheet(room, sale, bids, choose);

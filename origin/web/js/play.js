@@ -1,7 +1,6 @@
 // The player page.
 // `docs/playback-protocols.md` lists its query parameters; `log=1` keeps every latency sample, for tests.
-import { playerAttributes, streamOfPage, tokenOfPage } from './address.js';
-import { keepScreenOn } from './awake.js';
+import { checkAddress, playerAttributes, streamOfPage, tokenOfPage } from './address.js';
 import { followClock } from './clock.js';
 import { Figures } from './figures.js';
 import { watchAsOperator } from './operator.js';
@@ -28,7 +27,6 @@ function addPlayer(protocol) {
   const card = element('section', { class: 'card pad stack' });
   find('#players').append(player);
   find('#figures').append(card);
-  player.addEventListener('state', () => keepScreenOn(players.some((shown) => shown.element.state === 'playing')));
   player.addEventListener('error', ({ detail }) => findToken(player, detail));
   return { element: player, figures: new Figures(player, card) };
 }
@@ -55,6 +53,7 @@ function showFigures() {
 document.title = `${stream} · Headwater`;
 find('#stream').textContent = stream;
 find('#publish', HTMLAnchorElement).href = `/publish/${stream}`;
+find('#check', HTMLAnchorElement).href = checkAddress(stream);
 const players = (isComparing ? ['webrtc', 'http'] : [null]).map(addPlayer);
 // For tests and for debugging in the console.
 window.headwater = { page: 'play', stream, players };
