@@ -39,6 +39,11 @@ const STARTERS = {
   shaka: async (video, url, fail) => {
     const player = new window.shaka.Player();
     player.addEventListener('error', ({ detail }) => fail(`error ${detail.code} ${JSON.stringify(detail.data)}`));
+    // It cannot read the time of a part whose init section it has missed.
+    window.partsWithoutInit = 0;
+    player.addEventListener('segmentappended', ({ contentType, mediaTimestamp }) => {
+      if (contentType === 'video' && mediaTimestamp === null) window.partsWithoutInit += 1;
+    });
     player.configure(window.shakaConfig ?? {});
     await player.attach(video);
     await player.load(url);

@@ -80,6 +80,7 @@ async function play(node, stream, player, route = `hls/${stream}/index.m3u8`) {
         frames: video.getVideoPlaybackQuality().totalVideoFrames,
         reconnects: library?.stats.reconnects ?? 0,
         errors,
+        partsWithoutInit: window.partsWithoutInit ?? 0,
       };
     });
   await until(`${player} shows ${stream}`, async () => (await state()).frames > 0);
@@ -110,6 +111,10 @@ async function assertPlaying(players) {
     const { errors, reconnects } = await state();
     assert.deepEqual({ errors, reconnects }, { errors: [], reconnects: 0 }, name);
   }
+}
+
+async function assertInitsLoaded(players) {
+  for (const { name, state } of players) assert.equal((await state()).partsWithoutInit, 0, name);
 }
 
 function assertInSync(name, pairs, least) {
@@ -285,6 +290,23 @@ test('a node whose clock is set, and a stream that is given a ladder and whose a
   assert.ok(Math.abs(Date.parse(end) - Date.now()) < 10_000, `the recording ends at ${end}`);
 });
 
+test('video that changes its size where a keyframe was expected', async () => {
+  const clips = await Promise.all([
+    flashingClip(`${folder}/before.flv`, 8, { size: '128x72' }),
+    flashingClip(`${folder}/after.flv`, 9),
+  ]);
+  fs.writeFileSync(`${folder}/sizes.txt`, `file ${clips[0]}\nduration 8\nfile ${clips[1]}\n`);
+  runFfmpeg(`-f concat -safe 0 -i ${folder}/sizes.txt -c copy ${folder}/sizes.flv`);
+  const show = await publish(fixture.node, 'live/sizes', `${folder}/sizes.flv`);
+  const players = await playAll(show, HTTP_PLAYERS);
+  await show.at(12);
+  await assertPlaying(players);
+  await assertInitsLoaded(players);
+  await show.at(16);
+  await close(players, 2);
+  await finish(show, 4);
+});
+
 test('a publisher that gains audio, goes away for twelve seconds, and returns above the lowest rung', async (t) => {
   runFfmpeg(`-f lavfi -i color=navy:s=256x144 -frames:v 1 ${folder}/slate.png`);
   const env = {
@@ -311,6 +333,7 @@ test('a publisher that gains audio, goes away for twelve seconds, and returns ab
   const third = await publish(node, 'live/returns', large);
   await third.at(10);
   await assertPlaying(players);
+  await assertInitsLoaded(players);
   await third.at(13.5);
   await close(players, 5);
   for (const { playlistFaults } of [first, second]) assert.deepEqual(await playlistFaults(), []);

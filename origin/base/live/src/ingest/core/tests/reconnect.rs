@@ -79,7 +79,7 @@ fn another_size_or_codec_is_a_discontinuity_from_the_next_group_on() {
     rig.begin(true, true);
     rig.run(0, 30, 60);
     let last = rig.groups("video").last().unwrap().clone();
-    assert_eq!((last.seq().0, last.header().discontinuity.0), (4, 2));
+    assert_eq!((last.seq().0, last.header().discontinuity.0), (5, 2), "4 was hinted");
 }
 
 #[test]
