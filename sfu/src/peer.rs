@@ -4,6 +4,7 @@
 //! written by `egress`, with the keys from str0m's handshake, on the path that its ICE selected.
 
 mod counters;
+mod nomination;
 mod path;
 
 use std::net::{IpAddr, SocketAddr};
@@ -302,6 +303,7 @@ impl Peer {
             self.pump(now, out);
             return true;
         }
+        self.nominate_by_handshake((protocol, source, local), data, now, out);
         self.authenticated = false;
         self.input(Input::Receive(now.instant, receive), now, out);
         if self.authenticated && self.state == State::Connected {

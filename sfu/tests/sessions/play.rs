@@ -446,6 +446,21 @@ async fn no_media_is_sent_to_an_address_without_consent() {
 }
 
 #[tokio::test]
+async fn the_handshake_does_not_wait_for_the_nomination() {
+    let server = sfu(|_| {});
+    let broadcast = broadcast();
+    let mut video = Source::new(&broadcast, "video", h264(0));
+    video.write(true);
+    let mut client = Client::new(RtcConfig::new()).await;
+    client.withholds_nomination = true;
+    let (_, offer, pending) = client.offer(&RECEIVE);
+    let tracks = PlayTracks { video: Some(video.track()), audio: None };
+    let answer = server.play(&offer.to_sdp_string(), session(1), &stream(), tracks).await.unwrap();
+    client.answer(pending, &answer.sdp);
+    client.run_until("a frame", |client| !media(client).is_empty()).await;
+}
+
+#[tokio::test]
 async fn tcp_connections_without_a_session_are_closed() {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let server = sfu(|c| c.handshake_timeout = Duration::from_millis(300));

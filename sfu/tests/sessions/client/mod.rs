@@ -11,6 +11,7 @@ use headwater_media::{SessionId, StreamName};
 use headwater_sfu::{Sfu, SfuConfig};
 use str0m::change::{SdpAnswer, SdpOffer, SdpPendingOffer};
 use str0m::format::{Codec, FormatParams};
+use str0m::ice::StunMessage;
 use str0m::media::{Direction, Frequency, MediaKind, Mid};
 use str0m::net::{Protocol, Receive, TcpType};
 use str0m::{Candidate, Event, Input, Output, Rtc, RtcConfig};
@@ -118,6 +119,8 @@ pub(crate) struct Client {
     pub(crate) connected: bool,
     /// Sends from this socket but receives on the original one, like a spoofed source address.
     pub(crate) spoofed_source: Option<Arc<UdpSocket>>,
+    /// Drops the checks that nominate a path.
+    pub(crate) withholds_nomination: bool,
     /// Drops every nth received datagram; 0 drops none.
     pub(crate) drop_every: u32,
     received: u32,
@@ -154,6 +157,7 @@ impl Client {
             events: VecDeque::new(),
             connected: false,
             spoofed_source: None,
+            withholds_nomination: false,
             drop_every: 0,
             received: 0,
             dropped: 0,
@@ -197,6 +201,11 @@ impl Client {
             match self.rtc.poll_output().unwrap() {
                 Output::Timeout(at) => return at,
                 Output::Transmit(t) => {
+                    let nominates =
+                        || StunMessage::parse(&t.contents).is_ok_and(|it| it.use_candidate());
+                    if self.withholds_nomination && nominates() {
+                        continue;
+                    }
                     self.sent += 1;
                     if self.lose_every > 0 && self.sent.is_multiple_of(self.lose_every) {
                         self.lost += 1;
