@@ -80,7 +80,6 @@ export const CONCERNS = {
   'origin/web/js/watch': ROOM_PAGES,
   'origin/web/dist/': 'package',
   'origin/web/sdk/': `${PLAYER} latency moment operations package screens`,
-  'origin/web/sdk/ad-elements': 'monetize',
   'origin/web/sdk/ads': 'monetize',
   'origin/web/sdk/angles': 'match sports',
   'origin/web/sdk/archive': 'recorded rewind rewind-cluster',

@@ -83,7 +83,7 @@ test('in Safari’s engine the rate stays, and a rare seek does its work', () =>
 
 test('one gesture is enough for any number of replays', (t) => {
   newWorld(t);
-  const spares = new SpareVideos();
+  const spares = new SpareVideos(4);
   const locked = spares.take();
   const loaded = t.mock.method(Object.getPrototypeOf(locked), 'load');
   spares.giveBack(locked);

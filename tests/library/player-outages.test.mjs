@@ -88,6 +88,78 @@ test('a player and its room send one probe at a time, and nothing else, while no
   );
 });
 
+/** Makes the browser a Chromium, in which a knock ends when `isAnswered()`, or is refused without it. Lists the knocks. */
+function beChromium(isAnswered) {
+  const knocks = [];
+  const ForMedia = globalThis.RTCPeerConnection;
+  class Knock extends EventTarget {
+    isClosed = false;
+    createDataChannel() {}
+
+    async setLocalDescription() {
+      if (!isAnswered) throw new DOMException('this port is blocked', 'SyntaxError');
+      this.#connect();
+    }
+
+    async #connect() {
+      for (let waitMs = 1000; !this.isClosed && !isAnswered(); waitMs *= 2) await delay(waitMs);
+      this.dispatchEvent(new Event('icecandidate'));
+    }
+
+    close() {
+      this.isClosed = true;
+    }
+  }
+  navigator.vendor = 'Google Inc.';
+  globalThis.RTCPeerConnection = function connect(configuration) {
+    if (configuration?.iceTransportPolicy !== 'relay') return new ForMedia(configuration);
+    knocks.push(Object.assign(new Knock(), configuration.iceServers[0]));
+    return knocks.at(-1);
+  };
+  return knocks;
+}
+
+for (const [situation, answering, requestsMax, withinMs] of [
+  ['keeps a connection free by knocking', ({ nodes }) => nodes[0].isUp, 5, RETURN_MS],
+  ['finds a node that ignores knocks', () => false, 5, 55_000],
+  ['asks by requests if it may not knock', null, 30, RETURN_MS],
+]) {
+  test(`in a long tunnel, Chromium ${situation}`, async (t) => {
+    const world = liveWorld(t);
+    const knocks = beChromium(answering && (() => answering(world)));
+    const viewer = new Viewer(world);
+    await viewer.plays();
+    const restore = CUTS['a tunnel that the browser does not notice'](world);
+    // Linux gives up a connection after this time.
+    await world.clock.pass(131_000);
+    assert.ok(world.network.requests(/healthz/).length <= requestsMax);
+    restore();
+    await viewer.plays({ withinMs });
+    assert.equal(knocks[0].urls, `turn:${new URL(world.src).hostname}:443?transport=tcp`);
+    assert.ok(knocks.every(({ isClosed }) => isClosed));
+  });
+}
+
+test('probes that fail at once get rarer after ten minutes, and never knock', async (t) => {
+  const world = liveWorld(t);
+  const knocks = beChromium(() => true);
+  const viewer = new Viewer(world);
+  await viewer.plays();
+  const restore = CUTS['flight mode'](world);
+  const probesIn = async (ms) => {
+    const before = world.network.requests(/healthz/).length;
+    await world.clock.pass(ms);
+    return world.network.requests(/healthz/).length - before;
+  };
+  const early = await probesIn(60_000);
+  await world.clock.pass(550_000);
+  const late = await probesIn(60_000);
+  assert.ok(early >= 60 && late < early / 2, `${early} and then ${late}`);
+  restore();
+  await viewer.plays({ withinMs: RETURN_MS });
+  assert.deepEqual(knocks, []);
+});
+
 test('a room stops looking connected soon after its player', async (t) => {
   const world = liveWorld(t);
   const viewer = new Viewer(world);

@@ -43,12 +43,13 @@ const { outputFiles } = await build({
   plugins: [styles],
 });
 
-// terser shortens the names: its own compress better than esbuild's, and it joins more statements.
+// terser shortens the names: its own compress better than esbuild's. So do statements that no comma joins.
+const compress = { passes: 3, sequences: false };
 const mangle = { reserved: EXPORTED_CLASSES };
 const format = { preamble: '// Headwater. MIT OR Apache-2.0. Generated.' };
 fs.mkdirSync(process.argv[2], { recursive: true });
 for (const { path, text } of outputFiles) {
-  const { code } = await minify(text, { module: true, ecma: 2020, mangle, format });
+  const { code } = await minify(text, { module: true, ecma: 2020, compress, mangle, format });
   fs.writeFileSync(path, `${code}\n`);
 }
 

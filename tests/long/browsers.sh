@@ -28,7 +28,7 @@ run_long_players() {
   prepare_e2e && SPEC_TIMEOUT_MS=3600000 step players run_specs "${NAMES[@]/#/../long/}"
 }
 
-describe 'long phones' '--release' '5 min' \
+describe 'long phones' '--release' '7 min' \
   "A bidder's journey in Chromium and WebKitGTK, against its goal. Then screenshots of the pages beside Mux Player."
 run_long_phones() {
   TEST_OPTIONS+=' strict'

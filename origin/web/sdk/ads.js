@@ -1,12 +1,12 @@
 // A player's ads: the video elements, which last as long as the player, and the breaks of the current run.
-import { AdElements } from './ad-elements.js';
-import { Interstitials } from './interstitials.js';
+import { AD_VIDEOS, Interstitials } from './interstitials.js';
+import { SpareVideos } from './spare-videos.js';
 
 /** @import { Player } from './player.js' */
 /** @import { Emit } from './types.js' */
 
 export class Ads {
-  #elements = new AdElements();
+  #elements = new SpareVideos(AD_VIDEOS);
   /** @type {Interstitials | null} */
   #interstitials = null;
   #player;

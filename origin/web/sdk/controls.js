@@ -59,7 +59,7 @@ export class Controls {
     const overlay = create('slot', { name: 'overlay' });
     const controls = create('div', { class: 'safe' }, overlay, ...this.#centre.elements, this.#bar.element);
     this.#frame.append(screen, controls, this.#announcement);
-    attachShadow(host, SHAPE_STYLE + STYLE).append(this.shape.element, this.#frame);
+    attachShadow(host, SHAPE_STYLE + STYLE).append(this.shape.element, this.shape.given, this.#frame);
     this.#listen();
     this.#show();
   }

@@ -3,8 +3,8 @@ import { cover } from './hold.js';
 import { DENIED, hasStatus, json, withQuery } from './request.js';
 import { backOff, firstOf, pause } from './waiting.js';
 
-/** @import { AdElements } from './ad-elements.js' */
 /** @import { Player } from './player.js' */
+/** @import { SpareVideos } from './spare-videos.js' */
 /** @import { Ad, AdBreak } from './types.js' */
 
 /**
@@ -21,6 +21,8 @@ import { backOff, firstOf, pause } from './waiting.js';
  * @property {boolean} [wasRefused] the browser has made it play muted; the viewer has not
  */
 
+/** One for the ad on screen, and one for the next. */
+export const AD_VIDEOS = 2;
 const AD_TICK_MS = 50;
 const PRELOAD_MS = 10_000;
 /** A viewer who joins later than this into an ad does not see its start. */
@@ -62,7 +64,7 @@ export class Interstitials {
 
   /**
    * @param {Player} player
-   * @param {AdElements} elements
+   * @param {SpareVideos} elements
    * @param {(detail: {event: string, id: string, ad: Ad}) => void} emit
    */
   constructor(player, elements, emit) {
@@ -128,8 +130,8 @@ export class Interstitials {
   /** @param {Slot} slot */
   #load(slot) {
     const { id, ad } = slot;
-    const video = this.#elements.free;
-    if (!video) return;
+    if ([...this.#videos.values()].filter(Boolean).length >= AD_VIDEOS) return;
+    const video = this.#elements.take();
     Object.assign(video, { preload: 'auto', playsInline: true, muted: true, ariaLabel: 'Advertisement' });
     video.onended = () => this.#release(id);
     video.onerror = () => {
@@ -228,8 +230,6 @@ export class Interstitials {
       Object.assign(this.#player.video, { muted: video.muted && !wasRefused, volume: video.volume });
       this.report('end', slot);
     }
-    video.remove();
-    video.removeAttribute('src');
-    video.load();
+    this.#elements.giveBack(video);
   }
 }

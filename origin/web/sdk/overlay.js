@@ -149,9 +149,6 @@ export class Overlay {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#closed.abort(reason);
-    this.video.remove();
-    this.video.removeAttribute('src');
-    this.video.load();
     this.#sports.shared.spares.giveBack(this.video);
   }
 }

@@ -28,6 +28,9 @@ import { Token } from './token.js';
 
 export { PlayerError };
 
+/** Two cameras during a change, a replay, and the hidden video that loads its events. */
+const OVERLAY_VIDEOS = 4;
+
 const PlayerBase = /** @type {new () => Emitter<PlayerEvents>} */ (EventTarget);
 
 /** Plays a stream, a recording or a clip on a video element. */
@@ -77,7 +80,7 @@ export class Player extends PlayerBase {
   #preloader;
   #ads;
   #slate;
-  #spares = new SpareVideos();
+  #spares = new SpareVideos(OVERLAY_VIDEOS);
 
   /** @type {Emit} */
   #emit = (type, detail) => {

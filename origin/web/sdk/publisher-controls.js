@@ -113,7 +113,7 @@ export class PublisherControls {
     const stage = create('div', { class: 'stage' }, shape.element, this.video, centre, this.#state);
     const controls = create('div', { class: 'controls', part: 'controls' }, buttons, choices);
     const frame = create('div', { class: 'frame' }, stage, this.#problems, controls);
-    attachShadow(host, SHAPE_STYLE + PUBLISHER_STYLE).append(frame);
+    attachShadow(host, SHAPE_STYLE + PUBLISHER_STYLE).append(frame, shape.given);
     const { camera, microphone, audio } = this.#selects;
     this.#preview.addEventListener('click', () => host.preview());
     this.#air.addEventListener('click', ({ detail: clicks, timeStamp }) => {

@@ -6,9 +6,10 @@ export const PUBLISHER_STYLE = `
   --accent: var(--headwater-accent, #fff); --live: var(--headwater-live, #d0262d); --surface: var(--headwater-surface, rgb(5 8 10 / 82%));
   --line: color-mix(in srgb, currentcolor 30%, transparent); --narrowest: 300px; }
 :host([hidden]), [hidden] { display: none !important; }
+:host([unsized]) { display: flex; flex-direction: column; }
 * { box-sizing: border-box; }
 p { margin: 0; }
-.frame { display: flex; flex-direction: column; height: 100%; max-height: 100svh; }
+.frame { display: flex; flex-direction: column; height: 100%; min-height: 0; max-height: 100svh; }
 .stage { position: relative; min-height: 96px; overflow: hidden; background: #05080a; }
 .problems, .controls { flex: none; contain: inline-size; }
 video { position: absolute; inset: 0; width: 100%; height: 100%; object-fit: contain; }

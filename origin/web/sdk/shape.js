@@ -7,6 +7,8 @@ const TOLERANCE = 0.02;
 export class Shape {
   /** An empty box in the flow. The element's own `aspect-ratio` and `max-height` stay free for the page. */
   element = create('div', { class: 'shape' });
+  /** Has a height only if the page gives the element a height or a ratio. Otherwise the parent's height is the limit. */
+  given = create('div', { class: 'given' });
   #ratio = 0;
   #host;
 
@@ -17,6 +19,9 @@ export class Shape {
   constructor(host, video) {
     this.#host = host;
     video.addEventListener('resize', () => this.take(video.videoWidth, video.videoHeight));
+    // A page's own tests may have a DOM without layout.
+    if (!globalThis.ResizeObserver) return;
+    new ResizeObserver(([{ contentRect }]) => host.toggleAttribute('unsized', !contentRect.height)).observe(this.given);
   }
 
   /**

@@ -1,18 +1,21 @@
-// The video elements of replays and angles. In Low Power Mode an iPhone plays only an element that was loaded during a
-// gesture, even a muted one. So some are made at each gesture, and used again.
-
-/** Two cameras during a change, a replay, and the hidden video that loads its events. */
-const SPARES = 4;
+// The further video elements of ads, replays and angles. Safari plays audio, and in Low Power Mode anything at all, only
+// in an element that was loaded during a gesture. So some are made at each gesture, and used again.
 
 export class SpareVideos {
   /** @type {HTMLVideoElement[]} */
   #free = [];
   /** @type {WeakSet<HTMLVideoElement>} */
   #unlocked = new WeakSet();
+  #count;
+
+  /** @param {number} count how many may be in use at once */
+  constructor(count) {
+    this.#count = count;
+  }
 
   /** Call it during a gesture. */
   unlock() {
-    while (this.#free.length < SPARES) this.#free.push(document.createElement('video'));
+    while (this.#free.length < this.#count) this.#free.push(document.createElement('video'));
     for (const video of this.#free) {
       video.load();
       this.#unlocked.add(video);
@@ -26,8 +29,14 @@ export class SpareVideos {
     return video;
   }
 
-  /** @param {HTMLVideoElement} video without a source, and off the page */
+  /**
+   * Takes an element off the page, and ends its loading.
+   * @param {HTMLVideoElement} video
+   */
   giveBack(video) {
-    if (this.#unlocked.has(video) && this.#free.length < SPARES) this.#free.push(video);
+    video.remove();
+    video.removeAttribute('src');
+    video.load();
+    if (this.#unlocked.has(video) && this.#free.length < this.#count) this.#free.push(video);
   }
 }

@@ -12,7 +12,6 @@ import { report, until } from './wait.mjs';
 const STREAM = 'live/saleroom';
 /** The address at which only the phone reaches the node. */
 const PHONE_SIDE = '127.0.0.2';
-const OUTAGE_MS = 30_000;
 const RETURN_GOAL_MS = 3000;
 
 /** Drops the phone's packets without a word, as a tunnel does. Returns the function that ends this. */
@@ -53,7 +52,7 @@ function readPage() {
  * `openPhone(url)` resolves with the phone: its `evaluate(fn)`, `tap(selector)`, `turn()`, and `leaveTab()`, which
  * resolves with the function that returns to the tab.
  */
-export async function followSale(t, name, openPhone) {
+export async function followSale(t, name, openPhone, outageMs = 30_000) {
   const node = await startNode(name, { env: KEYS, everywhere: ['http'] });
   t.after(() => node.kill());
   const key = `${STREAM}?token=${token({ publish: [STREAM] })}`;
@@ -80,7 +79,7 @@ export async function followSale(t, name, openPhone) {
   await sees('live video after another tab', (now) => now.wasHidden && now.isLive && now.offer === 'Bid €110');
 
   const restoreNetwork = cutNetwork();
-  const isOver = sleep(OUTAGE_MS);
+  const isOver = sleep(outageMs);
   try {
     await sees('that the phone is offline', ({ message }) => /offline/.test(message));
     await floorBid();

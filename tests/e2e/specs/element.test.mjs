@@ -57,6 +57,14 @@ const PARENTS = {
   float: '<div style="width: 400px; display: flow-root"><div class="place" style="float: left"></div></div>',
 };
 
+/** Each is 400 by 300 pixels. */
+const LOW_PARENTS = {
+  'block with a ratio': '<div class="place" style="width: 400px; aspect-ratio: 4 / 3"></div>',
+  'low grid': '<div class="place" style="display: grid; grid-template: 300px / 400px; align-items: center"></div>',
+  'low row': '<div class="place" style="width: 400px; height: 300px; display: flex; align-items: center"></div>',
+  'low block': '<div class="place" style="width: 400px; height: 300px"></div>',
+};
+
 /** Runs in the page: has the publisher send a canvas of this size. */
 function publishCanvas([width, height]) {
   const canvas = Object.assign(document.createElement('canvas'), { width, height });
@@ -77,6 +85,21 @@ function measureInParents([id, parents]) {
   });
 }
 
+async function assertWithinLowParents(page) {
+  for (const id of ['player', 'publisher']) {
+    for (const { parent, width, height, videoHeight } of await page.evaluate(measureInParents, [id, LOW_PARENTS])) {
+      assert.deepEqual([width, height], [400, 300], `the ${id} in a ${parent}`);
+      assert.ok(id === 'player' ? videoHeight === 300 : videoHeight < 260, `the ${id}’s video in a ${parent}`);
+    }
+  }
+  for (const style of ['width: 400px; height: 400px', 'width: 400px; aspect-ratio: 1']) {
+    await page.evaluate((text) => window.player.setAttribute('style', text), style);
+    await until(`${style} holds in a lower parent`, async () => (await sizeOf(page, 'player'))[1] === 400);
+    await page.evaluate(() => window.player.removeAttribute('style'));
+    await until('it fits in again', async () => (await sizeOf(page, 'player'))[1] === 300);
+  }
+}
+
 for (const [shape, ratio] of Object.entries(RATIOS)) {
   test(`both elements fill any parent, and take the shape of ${shape} video`, async (t) => {
     const publisher = `<headwater-publisher id="publisher" src="${fixture.node.url}/studio-${shape}"></headwater-publisher>`;
@@ -90,6 +113,7 @@ for (const [shape, ratio] of Object.entries(RATIOS)) {
         assert.ok(id === 'player' ? height === videoHeight : height > videoHeight, `the ${id} in a ${parent}`);
       }
     }
+    if (shape === 'upright') await assertWithinLowParents(page);
   });
 }
 
@@ -229,6 +253,20 @@ test('without full screen the player fills the window, out of any ancestor, and 
   const { y, height } = await leave.boundingBox();
   assert.ok(y + height <= DEVICES.phone.viewport.height - 34, 'the bar keeps clear of the home indicator');
   await leave.press('Enter');
+  assert.deepEqual(await sizeOf(page, 'player'), inPage);
+  assert.deepEqual(page.failures, []);
+});
+
+test('the player fills the window if full screen is refused, until Escape', async (t) => {
+  const page = await openPlayer(t, 'refused', { viewport: WINDOW });
+  const inPage = await sizeOf(page, 'player');
+  await page.evaluate(() => {
+    window.player.requestFullscreen = () => Promise.reject(new TypeError('not granted'));
+  });
+  await page.getByRole('button', { name: 'Full screen' }).press('Enter');
+  await page.getByRole('button', { name: 'Leave full screen' }).waitFor();
+  assert.deepEqual(await sizeOf(page, 'player'), [WINDOW.width, WINDOW.height]);
+  await page.keyboard.press('Escape');
   assert.deepEqual(await sizeOf(page, 'player'), inPage);
   assert.deepEqual(page.failures, []);
 });

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { launch, open } from '../lib/browser.mjs';
 import { DEVICES } from '../lib/devices.mjs';
 import { followSale } from '../lib/journey.mjs';
+import { STRICT } from '../lib/options.mjs';
 
 /** Runs in the page. This browser hides no tab, so the page is told so, and its video is paused as on an iPhone. */
 function setHidden(hidden) {
@@ -27,3 +28,6 @@ async function openPhone(t, url) {
 }
 
 test('a bidder never has to reload', (t) => followSale(t, 'journey', (url) => openPhone(t, url)));
+
+// By then, a connection that was begun early is tried again only after half a minute.
+if (STRICT) test('nor after a long tunnel', (t) => followSale(t, 'journey-long', (url) => openPhone(t, url), 100_000));

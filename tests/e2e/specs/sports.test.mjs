@@ -436,6 +436,8 @@ test('a viewer changes to a slower encoder’s angle, and replays from either wi
 test('in the past, another angle has the score’s events, and follows seeks, also while paused', async (t) => {
   const { start, time } = recordedGoal;
   const page = await watch(t, `${fixture.node.url}/past/main`, 'protocol="webrtc"');
+  const loaded = [];
+  page.on('request', (request) => loaded.push(request.url()));
   await page.evaluate((at) => window.player.replay({ from: at - 1500, to: at + 5000, angle: 'goal' }), start + time);
   await untilLogged(page, 'replay-data', ({ data }) => data === 'then');
   const showsFrom = (least, most) =>
@@ -455,6 +457,8 @@ test('in the past, another angle has the score’s events, and follows seeks, al
   await page.getByRole('button', { name: 'Replay 0.25×' }).click();
   await untilLogged(page, 'replay', ({ replay }) => replay === null);
   assert.equal(await page.evaluate(() => window.player.live), false, 'ending a replay keeps the place');
+  const tracks = loaded.flatMap((url) => /\/vod\/past\/goal\/.*\/(audio|video)[^/]*\/\d+\.m4s/.exec(url)?.[1] ?? []);
+  assert.deepEqual([...new Set(tracks)], ['video'], 'an angle needs no audio of its own');
   assert.deepEqual(
     (await logOf(page, 'error')).filter(({ code }) => code.startsWith('no-')),
     [],

@@ -128,21 +128,23 @@ function imitateModule({ system, message, sinf, lacksMediaSource }) {
   window.module = seen;
   if (lacksMediaSource) delete window.MediaSource;
   if (!sinf) return;
-  const video = document.querySelector('video');
-  const announce = (initDataType, data) =>
-    video.dispatchEvent(new MediaEncryptedEvent('encrypted', { initDataType, initData: bytes(data) }));
-  video.addEventListener(
-    'encrypted',
-    ({ isTrusted }) => isTrusted && announce('sinf', JSON.stringify({ sinf: [sinf] })),
-  );
-  video.canPlayType = () => 'maybe';
-  Object.defineProperty(video, 'src', {
-    get: () => video.getAttribute('src'),
-    set(url) {
-      if (url.startsWith('blob:')) video.setAttribute('src', url);
-      else setTimeout(announce, 0, 'skd', 'skd://native/7');
-    },
-  });
+  window.imitateSafari = (video) => {
+    const announce = (initDataType, data) =>
+      video.dispatchEvent(new MediaEncryptedEvent('encrypted', { initDataType, initData: bytes(data) }));
+    video.addEventListener(
+      'encrypted',
+      ({ isTrusted }) => isTrusted && announce('sinf', JSON.stringify({ sinf: [sinf] })),
+    );
+    video.canPlayType = () => 'maybe';
+    Object.defineProperty(video, 'src', {
+      get: () => video.getAttribute('src'),
+      set(url) {
+        if (url.startsWith('blob:')) video.setAttribute('src', url);
+        else setTimeout(announce, 0, 'skd', 'skd://native/7');
+      },
+    });
+  };
+  window.imitateSafari(document.querySelector('video'));
 }
 
 /** Plays until the module has a licence, which the server gives as `answer`. */
@@ -164,7 +166,7 @@ async function exchange(t, module, answer, { stream = 'fixed', player = 'native'
           };
           return window.play('hls.js', `${node}/hls/${name}/index.m3u8`);
         }
-        const { Player } = await import(`${node}/sdk/headwater.js`);
+        const { Player, HeadwaterPlayer } = await import(`${node}/sdk/headwater.js`);
         const server = {
           url: '/licence?id=[CONTENT_ID]',
           headers: { Authorization: 'paid' },
@@ -181,7 +183,16 @@ async function exchange(t, module, answer, { stream = 'fixed', player = 'native'
           'com.widevine.alpha': '/other',
           [system]: hasFunction ? { getLicence, certificate: '/certificate' } : server,
         };
-        return new Player(document.querySelector('video'), { src: `${node}/${name}`, protocol: 'http', drm }).play();
+        const src = `${node}/${name}`;
+        if (!hasFunction) return new Player(document.querySelector('video'), { src, protocol: 'http', drm }).play();
+        // A page that renders again gives the running element a new function.
+        const outdated = { ...drm, [system]: { ...drm[system], getLicence: () => Promise.reject(new Error('old')) } };
+        const element = Object.assign(new HeadwaterPlayer(), { src, drm: outdated });
+        window.imitateSafari(element.video);
+        element.setAttribute('protocol', 'http');
+        document.body.append(element);
+        element.play();
+        return Object.assign(element, { drm }).state;
       },
       [fixture.node.url, `live/${stream}`, module.system, pageAsks],
     ),

@@ -18,6 +18,8 @@ declare class Shape {
 	#private;
 	/** An empty box in the flow. The element's own `aspect-ratio` and `max-height` stay free for the page. */
 	element: HTMLDivElement;
+	/** Has a height only if the page gives the element a height or a ratio. Otherwise the parent's height is the limit. */
+	given: HTMLDivElement;
 	/**
 	 * @param {HTMLElement} host
 	 * @param {HTMLVideoElement} video
@@ -1308,11 +1310,16 @@ declare class SportsMenus {
 }
 declare class SpareVideos {
 	#private;
+	/** @param {number} count how many may be in use at once */
+	constructor(count: number);
 	/** Call it during a gesture. */
 	unlock(): void;
 	/** The one that has been free the longest. */
 	take(): HTMLVideoElement;
-	/** @param {HTMLVideoElement} video without a source, and off the page */
+	/**
+	 * Takes an element off the page, and ends its loading.
+	 * @param {HTMLVideoElement} video
+	 */
 	giveBack(video: HTMLVideoElement): void;
 }
 declare class Sports {
