@@ -9,11 +9,13 @@ use axum::response::{IntoResponse as _, Response};
 use futures_util::stream::{self, FuturesOrdered};
 use futures_util::{SinkExt as _, StreamExt as _};
 use headwater_access::{CLERK, RoomRights, Ticket};
+use tokio::time::{Instant, MissedTickBehavior};
 
 use super::caller::Caller;
+use super::pulse::{PING_INTERVAL, Pulse};
 use crate::cursor::Cursor;
 use crate::hub::{Listener, Visitor};
-use crate::message::{Answer, Notice, Renewal, Verdict};
+use crate::message::{Answer, Incoming, Notice, Reason, Refused, Renewal, Request, Verdict};
 use crate::service::RoomService;
 
 /// Up to here a message that is too long gets an answer. Beyond it the socket is closed.
@@ -25,8 +27,8 @@ const WRITE_BUFFER_BYTES: usize = 16 << 10;
 const PENDING_MAX: usize = 64;
 /// A client that reads nothing for this long is disconnected.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Keeps proxies from closing a quiet connection, and finds dead ones.
-const PING_INTERVAL: Duration = Duration::from_secs(25);
+/// Keeps proxies from closing quiet events, and finds dead connections.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(25);
 
 pub(super) struct Listening {
     pub(super) rooms: Arc<RoomService>,
@@ -81,6 +83,18 @@ impl Listening {
         }
     }
 
+    /// The answer to a bid that may be too old; `None` for other messages. A client that still wants
+    /// it sends it again.
+    fn defer_bid(&self, text: &str) -> Option<String> {
+        let Incoming { id, request: Ok(Request::Bid(_)) } = Incoming::parse(text) else {
+            return None;
+        };
+        let detail = "this connection has stalled: send the bid again if it still holds";
+        let verdict = Verdict::Refused(Refused::because(Reason::Unavailable, detail).into());
+        let (cursor, time) = (self.listener.cursor(), self.rooms.hub.now());
+        Some(Answer { id, cursor, time, verdict }.to_text())
+    }
+
     /// The next messages, or else the close code and why the session ends.
     async fn next(&mut self) -> Result<Vec<(Cursor, String)>, (u16, &'static str)> {
         let ended = self.ticket.ended();
@@ -104,7 +118,7 @@ impl Listening {
         // Stop reverse proxies from buffering the events.
         (
             [("x-accel-buffering", "no")],
-            Sse::new(events).keep_alive(KeepAlive::new().interval(PING_INTERVAL)),
+            Sse::new(events).keep_alive(KeepAlive::new().interval(KEEP_ALIVE_INTERVAL)),
         )
             .into_response()
     }
@@ -130,7 +144,11 @@ impl Listening {
     async fn serve(mut self, socket: &mut WebSocket) -> Option<(u16, &'static str)> {
         let mut pending = FuturesOrdered::new();
         let mut pings = tokio::time::interval(PING_INTERVAL);
-        pings.tick().await;
+        pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        if !self.visitor.client.rights.bid {
+            pings.tick().await;
+        }
+        let mut pulse = Pulse::new(Instant::now());
         let mut outgoing = vec![Message::text(self.welcome().1)];
         loop {
             if !outgoing.is_empty() && !write(socket, outgoing.drain(..)).await {
@@ -153,12 +171,20 @@ impl Listening {
                     let text = match incoming? {
                         Ok(Message::Text(text)) => text.to_string(),
                         Ok(Message::Binary(bytes)) => String::from_utf8_lossy(&bytes).into_owned(),
+                        Ok(Message::Pong(payload)) => {
+                            pulse.note_pong(&payload);
+                            continue;
+                        }
                         Ok(_) => continue,
                         Err(_) => return Some((close_code::SIZE, "the message is too large, or malformed")),
                     };
-                    pending.push_back(self.answer(text));
+                    if pulse.is_overdue(Instant::now()) && let Some(answer) = self.defer_bid(&text) {
+                        outgoing.push(Message::text(answer));
+                    } else {
+                        pending.push_back(self.answer(text));
+                    }
                 }
-                _ = pings.tick() => outgoing.push(Message::Ping(Default::default())),
+                _ = pings.tick() => outgoing.push(Message::Ping(pulse.ping(Instant::now()))),
             }
         }
     }

@@ -4,6 +4,7 @@
 mod answers;
 mod caller;
 mod listening;
+mod pulse;
 mod sale;
 
 use std::net::SocketAddr;

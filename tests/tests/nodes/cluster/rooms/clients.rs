@@ -46,6 +46,23 @@ fn outcome(receipt: &Value) -> &str {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_bid_from_a_stalled_connection_counts_only_if_it_is_repeated() {
+    let trio = single("room-stall", "").await;
+    let node = &trio.members[0];
+    let terms = json!({ "start": 100, "increment": 10 });
+    operate(node, "PUT", &format!("{ROOM}/-/lots/1"), &terms).await;
+    let mut ann = guest(node, "ann").await;
+    for _ in 0..3 {
+        ann.ask(json!({ "kind": "ping" })).await;
+    }
+    // It reads nothing, and so answers no ping.
+    tokio::time::sleep(Duration::from_secs(21)).await;
+    let answer = ann.ask_once(bid("late", 500)).await;
+    assert_eq!([&answer["kind"], &answer["id"]], ["error", "late"], "{answer}");
+    assert_eq!(outcome(&ann.ask(bid("fresh", 100)).await), "accepted", "500 has not counted");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lot_closes_by_itself_and_its_log_proves_the_bids() {
     let trio = single("room-lot", "").await;
     let node = &trio.members[0];

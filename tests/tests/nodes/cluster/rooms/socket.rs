@@ -76,6 +76,13 @@ impl Socket {
         })
     }
 
+    /// The next message after `text` has been sent once.
+    pub(super) async fn ask_once(&mut self, text: impl ToString) -> Value {
+        let socket = self.socket.as_mut().expect("a connection");
+        socket.send(Message::text(text.to_string())).await.expect("it is open");
+        tokio::time::timeout(TIMEOUT, self.next()).await.expect("an answer in time")
+    }
+
     /// Repeats `text` until it has a receipt.
     pub(super) async fn ask(&mut self, text: impl ToString) -> Value {
         let text = text.to_string();
