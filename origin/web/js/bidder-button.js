@@ -16,6 +16,9 @@ export class BidButton {
   #offer = null;
   #label = '';
   #isSending = false;
+  /** The note says that a bid may or may not have counted. */
+  #isInDoubt = false;
+  #isConnected = false;
   #button = find('#bid');
   #note = find('#bid-note');
   #reading = new ReadingTime(READING_MS, () => this.#paint());
@@ -24,6 +27,11 @@ export class BidButton {
   /** @param {(offer: Offer) => Promise<unknown>} send */
   constructor(send) {
     this.#send = send;
+    // The second half of a double tap on a sheet's button may land here.
+    find('#lot-dialog').addEventListener('close', () => {
+      this.#reading.restart();
+      this.#paint();
+    });
     onPress(
       this.#button,
       ({ timeStamp }) => ({ offer: this.#isSending ? null : this.#offer, isRead: this.#reading.isOver(timeStamp) }),
@@ -50,6 +58,30 @@ export class BidButton {
     this.#paint();
   }
 
+  /**
+   * Once the connection is back, the lot shows whether a bid has counted.
+   * @param {boolean} isConnected
+   */
+  noteConnection(isConnected) {
+    const hasReturned = isConnected && !this.#isConnected;
+    this.#isConnected = isConnected;
+    if (hasReturned && this.#isInDoubt) this.#say('');
+  }
+
+  /**
+   * Below an upright video, the note may be off the screen.
+   * @param {string} text
+   * @param {'warn'} [tone]
+   */
+  #say(text, tone) {
+    this.#isInDoubt = false;
+    showNote(this.#note, text, tone);
+    if (!text) return;
+    const { top } = this.#button.getBoundingClientRect();
+    this.#note.scrollIntoView({ block: 'nearest' });
+    if (top !== this.#button.getBoundingClientRect().top) this.#reading.restart();
+  }
+
   #paint() {
     setText('#bid', this.#label);
     const state = this.#state();
@@ -66,15 +98,16 @@ export class BidButton {
 
   /** @param {Offer} offer */
   async #bid(offer) {
-    showNote(this.#note, '');
+    this.#say('');
     this.#isSending = true;
     this.#paint();
-    const slow = setTimeout(() => showNote(this.#note, UNCONFIRMED, 'warn'), SLOW_MS);
+    const slow = setTimeout(() => this.#say(UNCONFIRMED, 'warn'), SLOW_MS);
     try {
       await this.#send(offer);
-      showNote(this.#note, '');
+      this.#say('');
     } catch (error) {
-      showNote(this.#note, sentenceOf(error));
+      this.#say(sentenceOf(error));
+      this.#isInDoubt = Object(error).code === 'no-answer';
     }
     clearTimeout(slow);
     this.#isSending = false;

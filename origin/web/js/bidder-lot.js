@@ -115,6 +115,7 @@ export function showLot(room, sale, bids) {
 
     // Without a connection, the page cannot know who leads.
     const isCurrent = room.state === 'open';
+    button.noteConnection(isCurrent);
     const position = isCurrent ? bids.positionIn(lot) : null;
     showBidding(lot, terms, { position, hasTied: bids.hasOfferedPrice(lot), isConnected: isCurrent });
 

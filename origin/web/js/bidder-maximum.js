@@ -4,6 +4,7 @@ import { sumText } from './cost-text.js';
 import { costAt } from './lot-cost.js';
 import { bidAbove, bidWithin, keptMaximum, lowestMaximum } from './lot-steps.js';
 import { withUnit } from './lot-units.js';
+import { ReadingTime } from './press.js';
 import { sentenceOf } from './room-requests.js';
 import { find, setText, showNote } from './ui.js';
 
@@ -12,6 +13,9 @@ import { find, setText, showNote } from './ui.js';
 /** @import { SaleState } from './sale-state.js' */
 
 /** @typedef {{lot: Lot, terms: Sale}} Shown */
+
+/** A tap this soon after the sheet has opened is the second half of a double tap. */
+const OPENING_MS = 500;
 
 /**
  * @param {number} amount
@@ -31,6 +35,7 @@ export class MaximumForm {
    */
   #offered = null;
   #isSending = false;
+  #opening = new ReadingTime(OPENING_MS, () => this.#paint());
   #sale;
   #bids;
 
@@ -45,6 +50,7 @@ export class MaximumForm {
       event.preventDefault();
       this.#leave();
     });
+    this.#form.addEventListener('click', (event) => this.#dropEarlyTap(event), { capture: true });
     this.#field.addEventListener('input', () => this.#paint());
     find('#max-cancel').addEventListener('click', () => this.#cancel());
     find('#max-up').addEventListener('click', () => this.#step(bidAbove));
@@ -59,6 +65,15 @@ export class MaximumForm {
   reset(lot, terms) {
     this.#field.value = fieldAmount(this.#bids.maxOf(lot) ?? lowestMaximum(lot, terms, null), terms);
     showNote(this.#note, '');
+    this.#opening.restart();
+  }
+
+  /** @param {MouseEvent} event */
+  #dropEarlyTap(event) {
+    const isByKey = event.detail === 0;
+    if (isByKey || this.#opening.isOver(event.timeStamp)) return;
+    event.preventDefault();
+    event.stopPropagation();
   }
 
   /**
@@ -80,7 +95,9 @@ export class MaximumForm {
     this.#form.hidden = !this.#bids.mayBid || lot.state === 'closed';
     setText('#max-label', withUnit('Your maximum', lot));
     setText('#max-send', obstacle || `Leave a maximum of ${amountText(amount, this.#shown)}`);
-    find('#max-send').ariaDisabled = String(Boolean(obstacle) || this.#isSending);
+    const isOpening = !this.#opening.isOver();
+    for (const name of ['up', 'down', 'cancel']) find(`#max-${name}`).ariaDisabled = String(isOpening);
+    find('#max-send').ariaDisabled = String(Boolean(obstacle) || this.#isSending || isOpening);
     find('#max-cancel').hidden = lot.state !== 'waiting' || own === null;
     this.#showCost(amount, this.#shown);
   }

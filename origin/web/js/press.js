@@ -26,6 +26,11 @@ export class ReadingTime {
   show(shown) {
     if (shown === this.#shown) return;
     this.#shown = shown;
+    this.restart();
+  }
+
+  /** Starts the time again, as when the same thing has just been uncovered. */
+  restart() {
     this.#readAt = Infinity;
     cancelAnimationFrame(this.#frame);
     clearTimeout(this.#timer);

@@ -240,6 +240,25 @@ test('a commission bid is quoted without the online fee, and a slow answer and a
   await ann.shows({ '#price': '€140', '#standing-detail': 'An equal bid came first' });
 });
 
+test('the second half of a double tap bids nothing, when a sheet opens or closes', async (t) => {
+  const { house, ann } = await newSale(t, [{}]);
+  await house.must('POST', 'lots/1/open');
+  await ann.shows({ '#bid[data-state="ready"]': 'Bid €100' });
+  /** Runs in the page. */
+  async function doubleTap([first, second]) {
+    document.querySelector(first).click();
+    for (let frames = 0; frames < 2; frames += 1) await new Promise(requestAnimationFrame);
+    document
+      .querySelector(second)
+      .dispatchEvent(new MouseEvent('click', { detail: 1, bubbles: true, cancelable: true }));
+  }
+  await ann.page.evaluate(doubleTap, ['#details', '#max-send']);
+  await ann.shows({ '#max-send[aria-disabled="false"]': 'Leave a maximum of €100', '#max-note': '' });
+  await ann.page.evaluate(doubleTap, ['[data-close]', '#bid']);
+  await ann.shows({ '#bid-note': /you have not bid/, '#bid[data-state="ready"]': 'Bid €100' });
+  assert.equal((await house.must('GET', 'lots/1')).leader, null);
+});
+
 test('the notice, the pause and the countdown reach the bidder and the board', async (t) => {
   const { house, ann, openBoard } = await newSale(t, [{ images: PHOTOS }, {}]);
   const text = 'Back in <b>five</b> minutes. The silver follows after lunch.';
