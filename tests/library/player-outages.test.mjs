@@ -160,6 +160,18 @@ test('probes that fail at once get rarer after ten minutes, and never knock', as
   assert.deepEqual(knocks, []);
 });
 
+for (const protocol of ['auto', 'http']) {
+  test(`a player that starts in a tunnel by ${protocol} says so, and plays at its end`, async (t) => {
+    const world = liveWorld(t);
+    const restore = CUTS['a tunnel that the browser does not notice'](world);
+    const viewer = new Viewer(world, { protocol });
+    await world.clock.until('it says why', () => /offline/.test(viewer.player.message), 9000);
+    await world.clock.pass(30_000);
+    restore();
+    await viewer.plays({ withinMs: RETURN_MS });
+  });
+}
+
 test('a room stops looking connected soon after its player', async (t) => {
   const world = liveWorld(t);
   const viewer = new Viewer(world);

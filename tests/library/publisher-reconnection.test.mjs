@@ -1,6 +1,7 @@
 // What the publisher does when its session ends, its node fails, or its network changes.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { delay } from './fakes/clock.mjs';
 import { neverAnswer, refuseConnection } from './fakes/network.mjs';
 import { Presenter } from './fakes/presenter.mjs';
 import { streamBusy } from './fakes/problems.mjs';
@@ -37,6 +38,24 @@ for (const failure of ['kill', 'suspend']) {
     assert.equal(publisher.reconnects, 1);
     assert.ok(world.cluster.publisherOf(STREAM).hasSent);
   });
+}
+
+for (const count of [1, 3]) {
+  for (const lastsMs of [20_000, 30_000, 45_000, 60_000, 120_000]) {
+    test(`a publisher with ${count} origins is live within 5 s of the end of a tunnel of ${lastsMs} ms`, async (t) => {
+      const world = newWorld(t, { nodes: count });
+      const { publisher } = await onAir(world);
+      // TCP tries again after 1, 3, 7, … seconds.
+      world.network.intercept(/./, async (_, passOn) => {
+        for (let waitMs = 1000; !world.nodes[0].isUp; waitMs *= 2) await delay(waitMs);
+        return passOn();
+      });
+      for (const node of world.nodes) node.suspend();
+      await world.clock.pass(lastsMs);
+      for (const node of world.nodes) node.start();
+      await world.clock.until('it is live', () => publisher.state === 'live', 5000);
+    });
+  }
 }
 
 test('a publisher that has lost its origin goes on trying while the next one says that the stream is busy', async (t) => {

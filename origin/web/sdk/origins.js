@@ -1,9 +1,10 @@
 // The origins that a publisher may use, and what they say about its stream.
+import { WATCH_MS, watch } from './reachability.js';
 import { DENIED, hasStatus, json, withQuery } from './request.js';
 import { firstOf, nextEvent, pause } from './waiting.js';
 
 /** @import { PublisherErrorCode } from './publisher-errors.js' */
-/** @import { Servers } from './servers.js' */
+/** @import { Server, Servers } from './servers.js' */
 /** @import { Session } from './session.js' */
 /** @import { Token } from './token.js' */
 /** @import { PageStatus } from './types.js' */
@@ -32,6 +33,8 @@ export class Origins {
   #ids = [];
   /** Until this time, a session that sends nothing may be our own orphaned one. */
   #orphanUntil = 0;
+  /** @type {Set<Server>} */
+  #watched = new Set();
 
   /**
    * @param {Servers} servers in order of preference
@@ -57,6 +60,28 @@ export class Origins {
   next() {
     const all = this.#servers.list;
     this.server = all[(all.indexOf(this.server) + 1) % all.length];
+  }
+
+  /**
+   * Probes each origin for as long as it is silent. Requests to it wait meanwhile, and go out when it answers.
+   * @param {AbortSignal} signal
+   */
+  watchSilent(signal) {
+    for (const server of this.#servers.list) if (!this.#watched.has(server)) this.#watch(server, signal);
+  }
+
+  /**
+   * @param {Server} server
+   * @param {AbortSignal} signal
+   */
+  async #watch(server, signal) {
+    this.#watched.add(server);
+    for (let isSilent = true; isSilent && !signal.aborted;) {
+      const sentAt = performance.now();
+      const isUp = await watch(server.url, signal);
+      isSilent = !isUp && performance.now() - sentAt > WATCH_MS / 2;
+    }
+    this.#watched.delete(server);
   }
 
   /** @param {Session} session */

@@ -25,8 +25,8 @@ import { aborted, firstOf, pause } from './waiting.js';
  */
 
 const MEASURE_MS = 500;
-/** A request for a recording that waits longer may be lost, though its buffer still plays. */
-const ARCHIVE_SILENCE_MS = 2500;
+/** A request that waits longer may be lost, at a start or while a recording still plays from its buffer. */
+const SILENCE_MS = 2500;
 const AFTER_OUTAGE_MS = 3000;
 const FULLSCREEN_EXIT_MS = 700;
 
@@ -244,8 +244,10 @@ export class Playback {
     const measurement = await engine.measure(latency);
     // The stream counts as interrupted only if its node still answers.
     if (measurement.state === 'away' && !['away', 'paused'].includes(state.name)) await link.outage.check();
-    const isStuck = measurement.state === 'buffering' || link.route.silenceMs > ARCHIVE_SILENCE_MS;
-    if (isStuck && !timeshift.isLive) link.outage.suspect();
+    const isStuck = timeshift.isLive
+      ? state.name === 'connecting' && link.route.silenceMs > SILENCE_MS
+      : measurement.state === 'buffering' || link.route.silenceMs > SILENCE_MS;
+    if (isStuck) link.outage.suspect();
     if (engine !== this.engine) return;
 
     this.#takeMeasurement(engine, measurement, link);

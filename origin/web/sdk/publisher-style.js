@@ -11,6 +11,7 @@ export const PUBLISHER_STYLE = `
 p { margin: 0; }
 .frame { display: flex; flex-direction: column; height: 100%; min-height: 0; max-height: 100svh; }
 .stage { position: relative; min-height: 96px; overflow: hidden; background: #05080a; }
+.frame, .controls { background-color: inherit; }
 .problems, .controls { flex: none; contain: inline-size; }
 video { position: absolute; inset: 0; width: 100%; height: 100%; object-fit: contain; }
 video.mirrored { scale: -1 1; }
@@ -21,7 +22,7 @@ video.mirrored { scale: -1 1; }
 .problems p { padding: 10px 14px; background: #ffe9b3; color: #332500; border-bottom: 1px solid #0002; }
 .problems .fatal { background: #ffd9da; color: #4a0a0d; }
 .problems small { display: block; overflow-wrap: anywhere; }
-.controls { display: grid; grid-template-columns: minmax(0, 1fr); gap: 14px; padding: 14px; }
+.controls { position: sticky; bottom: 0; display: grid; grid-template-columns: minmax(0, 1fr); gap: 14px; padding: 14px; }
 .buttons { display: flex; align-items: center; gap: 8px; }
 button, select { font: inherit; color: inherit; height: 44px; border: 1px solid var(--line); border-radius: 9px; background: none; cursor: pointer; }
 button { display: inline-flex; flex: none; align-items: center; justify-content: center; min-width: 44px; padding: 0; white-space: nowrap; }

@@ -46,6 +46,8 @@ export class Reconnection {
   #isUnexplained = false;
   #mayAskAgain = false;
   #outdated = new AbortController();
+  /** Aborted whenever the stream is live again. */
+  #return = new AbortController();
 
   /** @param {ReconnectionOwner} owner */
   constructor(owner) {
@@ -84,6 +86,17 @@ export class Reconnection {
     }
   }
 
+  #onLive() {
+    this.#return.abort();
+    this.#return = new AbortController();
+    this.#owner.onLive();
+  }
+
+  /** @param {AbortSignal} signal */
+  #watchOrigins(signal) {
+    this.#owner.origins.watchSilent(firstOf([signal, this.#return.signal]));
+  }
+
   #close() {
     this.uplink?.session.end();
     this.uplink = null;
@@ -93,14 +106,18 @@ export class Reconnection {
   async #runSession(signal) {
     const { origins, capture, encoding, token } = this.#owner;
     const uplink = new Uplink(encoding, (isOut) => {
-      if (isOut) this.#owner.onLost(null);
-      else this.#owner.onLive();
+      if (isOut) {
+        this.#owner.onLost(null);
+        this.#watchOrigins(signal);
+      } else {
+        this.#onLive();
+      }
     });
     this.uplink = uplink;
     this.#outdated = new AbortController();
     // Listen before the offer: the connection may come up while the answer is being applied.
     uplink.pc.addEventListener('connectionstatechange', () => {
-      if (uplink.pc.connectionState === 'connected' && this.uplink === uplink) this.#owner.onLive();
+      if (uplink.pc.connectionState === 'connected' && this.uplink === uplink) this.#onLive();
     });
     await uplink.open(capture, origins.endpoint);
     if (signal.aborted) return;
@@ -182,6 +199,7 @@ export class Reconnection {
     // After one lost answer, retry on the same node: it knows best about its own sessions.
     const retryHere = hasStatus(error, 0) && failures === 0 && (await lives(server, PROBE_MS * 2));
     if (hasStatus(error, ...UNAVAILABLE) && !retryHere) origins.next();
+    if (hasStatus(error, 0) && !retryHere) this.#watchOrigins(signal);
     // One node's `Retry-After` does not apply to the next.
     const delayMs = retryDelay(failures, origins.server === server ? error : null);
     const waitMs = hasStatus(error, 429) ? delayMs : Math.min(delayMs, RETRY_MAX_MS);

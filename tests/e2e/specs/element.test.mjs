@@ -92,6 +92,10 @@ async function assertWithinLowParents(page) {
       assert.ok(id === 'player' ? videoHeight === 300 : videoHeight < 260, `the ${id}’s video in a ${parent}`);
     }
   }
+  await page.evaluate(() => (window.publisher.style.display = 'block'));
+  const box = await page.locator('#publisher').boundingBox();
+  const button = await page.locator('#publisher .air').boundingBox();
+  assert.ok(button.y + button.height <= box.y + box.height, 'a page’s own `display` hides no controls');
   for (const style of ['width: 400px; height: 400px', 'width: 400px; aspect-ratio: 1']) {
     await page.evaluate((text) => window.player.setAttribute('style', text), style);
     await until(`${style} holds in a lower parent`, async () => (await sizeOf(page, 'player'))[1] === 400);
