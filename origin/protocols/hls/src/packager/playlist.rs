@@ -230,7 +230,7 @@ fn write_parts(out: &mut String, segment: &Segment) {
 /// skips to the next keyframe, or fails to decode.
 fn write_part_hint(out: &mut String, msn: u64, part: u64, newest: &Segment) {
     let config = &newest.init.config;
-    let expected = newest.expected_frames.filter(|_| msn == newest.seq.0 && newest.is_open());
+    let expected = newest.expected_frames.filter(|_| msn == newest.seq.0);
     let frames_left = expected.and_then(|all| all.checked_sub(newest.frames()));
     let ticks_left =
         frames_left.map_or(u32::MAX, |left| left.saturating_mul(config.parts.frame_ticks));

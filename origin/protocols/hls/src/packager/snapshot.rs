@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use headwater_media::{ConfigVersion, GroupSeq, MediaKind, TrackConfig};
+use headwater_media::{ConfigVersion, GroupSeq, TrackConfig};
 
 use super::parts::Part;
 use super::rates::Rates;
@@ -150,16 +150,11 @@ impl Snapshot {
 
     /// Segment and index of the next part, for `EXT-X-PRELOAD-HINT`. If the owner expects no more
     /// frames in the open group, this is the next group's first part.
-    ///
-    /// Video that has ended unexpectedly may go on with another init section. Its hint is the alias
-    /// (see [`Self::part`]), which then finds nothing.
     #[must_use]
     pub fn hint(&self) -> Option<(u64, u64)> {
         let last = self.segments.last().filter(|_| !self.ended)?;
         let complete = last.expected_frames == Some(last.frames()) && !last.parts.is_empty();
-        let is_video = last.init.config.codec.kind() == MediaKind::Video;
-        let may_go_on = last.is_open() || is_video && !last.is_gap();
-        if may_go_on && !complete {
+        if last.is_open() && !complete {
             Some((last.seq.0, last.part_count()))
         } else {
             Some((last.seq.0 + 1, 0))

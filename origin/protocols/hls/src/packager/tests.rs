@@ -199,6 +199,7 @@ fn the_hint_has_the_duration_of_the_next_segments_first_part() {
         rig.group_of_seconds(2);
         let before = text(&rig.end_group());
         let hint = lines(&before, "#EXT-X-PRELOAD-HINT")[0];
+        assert_eq!(value(hint, "URI"), "1.0.m4s");
         rig.group_of_seconds(2);
         let listed = parts_by_segment(&text(&rig.now()))[&1][0];
         assert!((seconds(value(hint, "DURATION")) - listed).abs() < 0.002, "{hint}: {listed}");
@@ -253,25 +254,6 @@ fn a_hinted_part_is_gone_after_a_publisher_change() {
     rig.discontinuity = DiscontinuitySeq(1);
     rig.begin();
     assert!(matches!(rig.now().part(0, 2), Find::Gone));
-}
-
-#[test]
-fn video_that_ends_unexpectedly_hints_no_part_of_the_next_publisher() {
-    for expected_frames in [None, Some(60)] {
-        let mut rig = Rig::video(Cadence::Steady(3_000, 1));
-        rig.expected_frames = expected_frames;
-        rig.begin();
-        for _ in 0..58 {
-            rig.frame();
-        }
-        let ended = rig.end_group();
-        let hint = "#EXT-X-PRELOAD-HINT:TYPE=PART,URI=\"0.10.m4s\",DURATION=0.200000";
-        assert_eq!(lines(&text(&ended), "#EXT-X-PRELOAD-HINT"), [hint]);
-        assert!(matches!(ended.part(0, 10), Find::Wait));
-        rig.discontinuity = DiscontinuitySeq(1);
-        rig.group_of_seconds(1);
-        assert!(matches!(rig.now().part(0, 10), Find::Gone));
-    }
 }
 
 #[test]

@@ -131,7 +131,8 @@ impl OutputTrack {
             return false;
         };
         let is_full = newest.header().expected_frames == Some(newest.len());
-        let is_hinted = is_full && newest.seq().next() == seq;
+        let has_ended = is_full || !track.begun;
+        let is_hinted = has_ended && !newest.is_empty() && newest.seq().next() == seq;
         is_hinted && self.config_with(codec, rate, plan).is_none()
     }
 
