@@ -24,15 +24,15 @@ export async function tracksOf(input) {
   return JSON.parse((await run('ffprobe', `-v error -show_streams -of json ${input}`)).stdout).streams;
 }
 
-/** The frequency of the tone in the first seconds of an audio track; 0 for silence. */
-export async function toneOf(input, track = 0) {
-  const filter = 'atrim=0.5:2,aresample=48000,astats=measure_overall=none:measure_perchannel=Zero_crossings_rate';
+/** The frequency of the tone in 1.5 s of an audio track, from `fromSeconds` on; 0 for silence. */
+export async function toneOf(input, track = 0, fromSeconds = 0.5) {
+  const filter = `atrim=${fromSeconds}:${fromSeconds + 1.5},aresample=48000,astats=measure_overall=none:measure_perchannel=Zero_crossings_rate`;
   const { stderr } = await run('ffmpeg', `-nostdin -t 3 ${input} -map 0:a:${track} -af ${filter} -f null -`);
   return Number(/Zero crossings rate: ([\d.]+)/.exec(stderr)[1]) * 24_000;
 }
 
-export async function assertTone(input, hertz, track = 0) {
-  const tone = await toneOf(input, track);
+export async function assertTone(input, hertz, track = 0, fromSeconds = undefined) {
+  const tone = await toneOf(input, track, fromSeconds);
   assert.ok(Math.abs(tone - hertz) < 20, `${input} has ${tone} Hz, not ${hertz}`);
 }
 

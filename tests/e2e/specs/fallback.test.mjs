@@ -300,7 +300,8 @@ test('a movie plays before the show, moves at a drain and outlives its origin; o
   report('fallback-with-origin', { switches });
   const owner = await ownerAmong([second, viewed], stream, true);
   await sleep(4000);
-  await assertTone(`-i ${owner.url}/hls/${stream}/index.m3u8`, TONE_HERTZ);
+  // The movie's segments last 2 and 1 s, so its loop ends 1 or 3 s after the start of one.
+  await assertTone(`-i ${owner.url}/hls/${stream}/index.m3u8`, TONE_HERTZ, 0, 1.25);
 
   encoder = publishRtmp('standing-encoder-again', owner === second ? viewed : second, stream, { size: '320x180' });
   await allShow(screens, 'publisher', Date.now());
