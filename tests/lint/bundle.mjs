@@ -44,7 +44,8 @@ const { outputFiles } = await build({
 });
 
 // terser shortens the names: its own compress better than esbuild's. So do statements that no comma joins.
-const compress = { passes: 3, sequences: false };
+// Arrows are safe, since the library calls no plain function with `new`.
+const compress = { passes: 3, sequences: false, unsafe_arrows: true };
 const mangle = { reserved: EXPORTED_CLASSES };
 const format = { preamble: '// Headwater. MIT OR Apache-2.0. Generated.' };
 fs.mkdirSync(process.argv[2], { recursive: true });

@@ -7,7 +7,7 @@ import { Fullscreen } from './fullscreen.js';
 import { onKey } from './keys.js';
 import { Shape } from './shape.js';
 import { SHAPE_STYLE } from './shape-style.js';
-import { STYLE } from './style.js';
+import { STYLE, UNSIZED_STYLE } from './style.js';
 import { PLAYER_TEXTS } from './texts.js';
 
 /** @import { Player } from './player.js' */
@@ -46,7 +46,7 @@ export class Controls {
   /** @param {Host} host */
   constructor(host) {
     this.#host = host;
-    this.shape = new Shape(host, this.video);
+    this.shape = new Shape(host, this.video, UNSIZED_STYLE);
     this.fullscreen = new Fullscreen(host, this.video, () => this.#show());
     this.#centre = new Centre(this);
     this.#bar = new Bar(this, host);

@@ -82,13 +82,11 @@ export function attachShadow(host, style) {
  * @param {string} style
  */
 export function addStyle(root, style) {
-  if (!root.adoptedStyleSheets) {
-    root.append(create('style', {}, style));
-    return;
-  }
+  if (!root.adoptedStyleSheets) return root.appendChild(create('style', {}, style));
   const sheet = new CSSStyleSheet();
   sheet.replaceSync(style);
   root.adoptedStyleSheets = [...root.adoptedStyleSheets, sheet];
+  return sheet;
 }
 
 /**

@@ -2,7 +2,7 @@
 import { attachShadow, create, fillSelect, labelButton, newButton, setText } from './dom.js';
 import { LevelMeter } from './level.js';
 import { PUBLISHER_MESSAGES } from './publisher-errors.js';
-import { PUBLISHER_STYLE } from './publisher-style.js';
+import { PUBLISHER_STYLE, UNSIZED_STYLE } from './publisher-style.js';
 import { Publisher } from './publishing.js';
 import { Shape } from './shape.js';
 import { SHAPE_STYLE } from './shape-style.js';
@@ -109,7 +109,7 @@ export class PublisherControls {
       this.#air,
     );
     const choices = create('div', { class: 'choices' }, ...Object.values(this.#selects).map(labelled));
-    const shape = new Shape(host, this.video);
+    const shape = new Shape(host, this.video, UNSIZED_STYLE);
     const stage = create('div', { class: 'stage' }, shape.element, this.video, centre, this.#state);
     const controls = create('div', { class: 'controls', part: 'controls' }, buttons, choices);
     const frame = create('div', { class: 'frame' }, stage, this.#problems, controls);

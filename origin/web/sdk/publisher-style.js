@@ -1,12 +1,13 @@
 // The style of `<headwater-publisher>`.
 
+export const UNSIZED_STYLE = ':host { display: flex; flex-direction: column; max-height: 100%; }';
+
 export const PUBLISHER_STYLE = `
 :host { display: block; min-height: 0; overflow: hidden; color-scheme: dark; font: 14px/1.4 system-ui, sans-serif;
   background: var(--headwater-background, #10171d); color: var(--headwater-text, #fff);
   --accent: var(--headwater-accent, #fff); --live: var(--headwater-live, #d0262d); --surface: var(--headwater-surface, rgb(5 8 10 / 82%));
   --line: color-mix(in srgb, currentcolor 30%, transparent); --narrowest: 300px; }
 :host([hidden]), [hidden] { display: none !important; }
-:host([unsized]) { display: flex; flex-direction: column; }
 * { box-sizing: border-box; }
 p { margin: 0; }
 .frame { display: flex; flex-direction: column; height: 100%; min-height: 0; max-height: 100svh; }

@@ -122,7 +122,8 @@ export function componentOf(description) {
       binding.current.update(props);
     });
     useImperativeHandle(ref, () => element.current, []);
-    return createElement(tag, { ...rendered, ref: element });
+    // The element may have set `upright` before the page is hydrated.
+    return createElement(tag, { ...rendered, ref: element, suppressHydrationWarning: true });
   });
   Component.displayName = name;
   return Component;

@@ -1,5 +1,5 @@
 // Gives an element the shape of its video, and a width in layouts that ask the content for one.
-import { create } from './dom.js';
+import { addStyle, create } from './dom.js';
 
 /** Renditions of one video differ this much by rounding, which must not move the page. */
 const TOLERANCE = 0.02;
@@ -10,18 +10,27 @@ export class Shape {
   /** Has a height only if the page gives the element a height or a ratio. Otherwise the parent's height is the limit. */
   given = create('div', { class: 'given' });
   #ratio = 0;
+  /**
+   * A sheet, since React would take an attribute for a mistake in the server's HTML.
+   * @type {{disabled: boolean} | undefined}
+   */
+  #unsized;
   #host;
 
   /**
    * @param {HTMLElement} host
    * @param {HTMLVideoElement} video
+   * @param {string} unsizedStyle applies while the page gives the element no height or ratio
    */
-  constructor(host, video) {
+  constructor(host, video, unsizedStyle) {
     this.#host = host;
     video.addEventListener('resize', () => this.take(video.videoWidth, video.videoHeight));
     // A page's own tests may have a DOM without layout.
     if (!globalThis.ResizeObserver) return;
-    new ResizeObserver(([{ contentRect }]) => host.toggleAttribute('unsized', !contentRect.height)).observe(this.given);
+    new ResizeObserver(([{ contentRect }]) => {
+      this.#unsized ??= addStyle(/** @type {ShadowRoot} */ (host.shadowRoot), unsizedStyle);
+      this.#unsized.disabled = contentRect.height > 0;
+    }).observe(this.given);
   }
 
   /**

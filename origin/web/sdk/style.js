@@ -1,5 +1,7 @@
 // The style of `<headwater-player>`.
 
+export const UNSIZED_STYLE = ':host { max-height: 100%; }';
+
 export const STYLE = `
 :host { display: block; position: relative; min-height: 0; overflow: hidden; color-scheme: dark;
   background: var(--headwater-background, #05080a); color: var(--headwater-text, #fff); font: 14px/1.4 system-ui, sans-serif;

@@ -23,8 +23,9 @@ declare class Shape {
 	/**
 	 * @param {HTMLElement} host
 	 * @param {HTMLVideoElement} video
+	 * @param {string} unsizedStyle applies while the page gives the element no height or ratio
 	 */
-	constructor(host: HTMLElement, video: HTMLVideoElement);
+	constructor(host: HTMLElement, video: HTMLVideoElement, unsizedStyle: string);
 	/**
 	 * The last shape stays while there is no video, as during a reconnect.
 	 * @param {number} width
