@@ -487,6 +487,24 @@ fn gaps_before_a_discontinuity_continue_the_dates_before_them() {
 }
 
 #[test]
+fn only_a_single_gap_follows_the_discontinuity() {
+    let change = "#EXT-X-DISCONTINUITY\n#EXT-X-MAP:URI=\"init-1.mp4\"\n";
+    for (skipped, before) in [(1, "\n0.m4s\n"), (2, "\n2.m4s?gap=1\n")] {
+        let mut rig = Rig::video(Cadence::Steady(3_000, 1));
+        rig.group_of_seconds(2);
+        rig.end_group();
+        rig.skip_groups(skipped);
+        rig.discontinuity = DiscontinuitySeq(1);
+        rig.config_version += 1;
+        rig.group_of_seconds(2);
+        let text = text(&rig.end_group());
+        assert!(text.contains(&format!("{before}{change}")), "{text}");
+        assert_eq!(text.matches(change).count(), 1, "{text}");
+        assert_eq!(lines(&text, "#EXT-X-GAP").len() as u64, skipped, "{text}");
+    }
+}
+
+#[test]
 fn gaps_do_not_displace_playable_segments() {
     let mut rig = Rig::video(Cadence::Steady(3_000, 1));
     for _ in 0..12 {

@@ -177,7 +177,7 @@ impl Window {
         if last.is_some_and(|last| last >= header.seq) {
             return;
         }
-        self.fill_gap(header);
+        self.fill_gap(header, &init);
         self.segments.push_back(Retained {
             segment: Arc::new(Segment {
                 seq: header.seq,
@@ -212,7 +212,7 @@ impl Window {
 
     /// Lists the sequence numbers between the last segment and `header` as gaps, or restarts the
     /// playlist if there are too many.
-    fn fill_gap(&mut self, header: &GroupHeader) {
+    fn fill_gap(&mut self, header: &GroupHeader, next_init: &Arc<Init>) {
         let Some(retained) = self.segments.back() else { return };
         let last = Arc::clone(&retained.segment);
         let missing = header.seq.0 - last.seq.0 - 1;
@@ -229,6 +229,13 @@ impl Window {
         let each = self.gap_length(header, missing);
         let end = last.wall.plus_micros(last.micros());
         let end_ticks = self.segments.back().and_then(|last| last.end_ticks(header));
+        // A single gap follows the discontinuity. Before it, hls.js would load the next audio part
+        // without waiting for the video's time, and may then load no more audio.
+        let (discontinuity, init) = if missing == 1 && jump > 0 {
+            (header.discontinuity, next_init)
+        } else {
+            (last.discontinuity, &last.init)
+        };
         self.closing = false;
         for number in 0..missing {
             let [before, back] =
@@ -237,10 +244,10 @@ impl Window {
             let start_ticks = end_ticks.map(|end| end + before * each.ticks());
             let segment = Segment {
                 seq: GroupSeq(last.seq.0 + 1 + number),
-                discontinuity: last.discontinuity,
+                discontinuity,
                 wall: end.plus_micros(before * each.micros()),
                 expected_frames: None,
-                init: Arc::clone(&last.init),
+                init: Arc::clone(init),
                 state: SegmentState::Gap(each),
                 parts: Vec::new(),
             };
