@@ -488,6 +488,11 @@ impl StreamCore {
                 track.correct_cadence(output, passed, self.options.part_target);
             }
         }
+        let is_other_video = track.kind == MediaKind::Video && (track.breaks || !track.begun);
+        if is_other_video && output.is_hint_wrong(self.numbers.next_group, track) {
+            // A player that got the hinted part would never load its init section.
+            self.numbers.take_group();
+        }
         let usual = track.lengths[1].filter(|_| track.lengths[0] == track.lengths[1]);
         let expected = track.announced_length.take().or(usual);
         let Some(rate) = track.rate() else { return };

@@ -113,6 +113,29 @@ impl OutputTrack {
         PartPlan { target_ticks: u32::try_from(kept).unwrap_or(u32::MAX).max(1), ..fresh }
     }
 
+    fn config_with(
+        &self,
+        codec: &Codec,
+        rate: ClockRate,
+        parts: PartPlan,
+    ) -> Option<&Arc<TrackConfig>> {
+        let config = self.config.as_ref()?;
+        (config.codec == *codec && config.rate == rate && config.parts == parts).then_some(config)
+    }
+
+    /// Whether playlists have hinted group `seq` with another init section than `track` now needs.
+    pub(super) fn is_hint_wrong(&self, seq: GroupSeq, track: &SessionTrack) -> bool {
+        let (Some(newest), Some(codec), Some(rate), Some(plan)) =
+            (self.writer.track().newest(), &track.codec, track.rate(), track.plan)
+        else {
+            return false;
+        };
+        let is_full = newest.header().expected_frames == Some(newest.len());
+        let has_ended = is_full || !track.begun;
+        let is_hinted = has_ended && !newest.is_empty() && newest.seq().next() == seq;
+        is_hinted && self.config_with(codec, rate, plan).is_none()
+    }
+
     /// The configuration for group `seq`, reused if unchanged. A new one's version is the number of
     /// its first group, which is unique across all owners of the stream.
     pub(super) fn configured(
@@ -122,11 +145,7 @@ impl OutputTrack {
         rate: ClockRate,
         parts: PartPlan,
     ) -> Arc<TrackConfig> {
-        if let Some(config) = &self.config
-            && config.codec == *codec
-            && config.rate == rate
-            && config.parts == parts
-        {
+        if let Some(config) = self.config_with(codec, rate, parts) {
             return Arc::clone(config);
         }
         let version = ConfigVersion(u32::try_from(seq.0).unwrap_or(u32::MAX));

@@ -475,3 +475,17 @@ fn layers_are_named_by_their_source_and_resolution() {
     let sources: Vec<_> = tracks.iter().map(|track| track.name().source_name()).collect();
     assert_eq!(sources, ["video", "video-2", "video", "video", "video-2", "video"]);
 }
+
+#[test]
+fn a_number_that_playlists_have_hinted_is_skipped_for_video_of_another_size() {
+    // The third group is the first whose length is announced.
+    for (frames, width, next) in [(180, 480, 4), (180, 640, 3), (170, 480, 3), (120, 480, 2)] {
+        let mut rig = Rig::new(true, true);
+        rig.run(0, frames, 60);
+        let Codec::H264(before) = h264(31) else { panic!("H.264") };
+        let codec = H264Config { resolution: Resolution { width, height: 360 }, ..before };
+        rig.core.configure(rig.epoch, rig.video.unwrap(), Codec::H264(codec)).unwrap();
+        rig.run(frames, 10, 60);
+        assert_eq!((rig.newest("video"), rig.newest("audio")), (next, next), "{frames} {width}");
+    }
+}

@@ -79,7 +79,7 @@ fn another_size_or_codec_is_a_discontinuity_from_the_next_group_on() {
     rig.begin(true, true);
     rig.run(0, 30, 60);
     let last = rig.groups("video").last().unwrap().clone();
-    assert_eq!((last.seq().0, last.header().discontinuity.0), (4, 2));
+    assert_eq!((last.seq().0, last.header().discontinuity.0), (5, 2), "4 was hinted");
 }
 
 #[test]
@@ -92,4 +92,19 @@ fn after_a_long_absence_a_publisher_begins_with_a_discontinuity() {
     rig.begin(true, false);
     rig.run(0, 30, 60);
     assert_eq!(rig.groups("video").last().unwrap().header().discontinuity.0, 1);
+}
+
+#[test]
+fn a_publisher_with_other_headers_skips_the_number_that_was_hinted_meanwhile() {
+    let mut rig = Rig::new(true, true);
+    rig.run(0, 70, 60);
+    rig.leave(0);
+    rig.begin(true, true);
+    let Codec::H264(before) = h264(31) else { panic!("H.264") };
+    let resolution = Resolution { width: 1280, height: 720 };
+    let larger = Codec::H264(H264Config { resolution, ..before });
+    rig.core.configure(rig.epoch, rig.video.unwrap(), larger).unwrap();
+    rig.run(0, 30, 60);
+    let numbers: Vec<u64> = rig.groups("video").iter().map(|group| group.seq().0).collect();
+    assert_eq!(numbers, [0, 1, 3]);
 }
