@@ -461,6 +461,28 @@ async fn the_handshake_does_not_wait_for_the_nomination() {
 }
 
 #[tokio::test]
+async fn a_handshake_from_an_address_without_a_check_nominates_nothing() {
+    let server = sfu(|_| {});
+    let mut video = Source::new(&broadcast(), "video", h264(0));
+    video.write(true);
+    let victim = Arc::new(tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap());
+    let mut client = Client::new(RtcConfig::new()).await;
+    client.spoofed_source = Some(Arc::clone(&victim));
+    (client.spoofs_no_checks, client.withholds_nomination) = (true, true);
+    let (_, offer, pending) = client.offer(&RECEIVE);
+    let tracks = PlayTracks { video: Some(video.track()), audio: None };
+    let answer = server.play(&offer.to_sdp_string(), session(1), &stream(), tracks).await.unwrap();
+    client.answer(pending, &answer.sdp);
+    run_for(&mut client, FRAME * 10).await;
+    assert!(!client.connected);
+
+    // The client repeats its handshake from its own address.
+    client.spoofed_source = None;
+    client.run_until("a frame", |client| !media(client).is_empty()).await;
+    assert!(victim.try_recv_from(&mut [0; 2_048]).is_err(), "the spoofed address got a datagram");
+}
+
+#[tokio::test]
 async fn tcp_connections_without_a_session_are_closed() {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let server = sfu(|c| c.handshake_timeout = Duration::from_millis(300));

@@ -119,6 +119,8 @@ pub(crate) struct Client {
     pub(crate) connected: bool,
     /// Sends from this socket but receives on the original one, like a spoofed source address.
     pub(crate) spoofed_source: Option<Arc<UdpSocket>>,
+    /// Sends its checks from its own address even so.
+    pub(crate) spoofs_no_checks: bool,
     /// Drops the checks that nominate a path.
     pub(crate) withholds_nomination: bool,
     /// Drops every nth received datagram; 0 drops none.
@@ -157,6 +159,7 @@ impl Client {
             events: VecDeque::new(),
             connected: false,
             spoofed_source: None,
+            spoofs_no_checks: false,
             withholds_nomination: false,
             drop_every: 0,
             received: 0,
@@ -211,7 +214,11 @@ impl Client {
                         self.lost += 1;
                         continue;
                     }
-                    if let Some(spoofed_source) = &self.spoofed_source {
+                    let is_exempt =
+                        self.spoofs_no_checks && StunMessage::parse(&t.contents).is_ok();
+                    if let Some(spoofed_source) = &self.spoofed_source
+                        && !is_exempt
+                    {
                         spoofed_source.send_to(&t.contents, t.destination).await.unwrap();
                         continue;
                     }
