@@ -231,6 +231,8 @@ for (const [version, project] of Object.entries({ 18: path.join(OUT, 'react-18')
         '<headwater-publisher controls="none"></headwater-publisher>',
     );
 
+    // The element may set this first. React would report an attribute that the server did not render.
+    await page.locator('headwater-player').evaluate((one) => one.toggleAttribute('upright'));
     await show(props);
     await plays('first');
     const element = await page.evaluateHandle(() => window.player.current);

@@ -240,6 +240,35 @@ test('a commission bid is quoted without the online fee, and a slow answer and a
   await ann.shows({ '#price': '€140', '#standing-detail': 'An equal bid came first' });
 });
 
+test('the note about an unanswered bid comes into view, and goes when the connection is back', async (t) => {
+  const { house, ann } = await newSale(t, [{}]);
+  const { page } = ann;
+  await house.must('POST', 'lots/1/open');
+  await page.setViewportSize({ width: 390, height: 400 });
+  await ann.isOffered(100);
+  await page.locator('#bid').evaluate((button) => button.scrollIntoView({ block: 'end' }));
+  await page.evaluate(() => {
+    const { send } = WebSocket.prototype;
+    WebSocket.prototype.send = function drop() {
+      window.reconnect = () => {
+        WebSocket.prototype.send = send;
+        this.close();
+      };
+    };
+    // The page gives up on a bid after 3 s instead of 20.
+    const { setTimeout } = window;
+    window.setTimeout = (callback, ms) => setTimeout(callback, ms === 20_000 ? 3000 : ms);
+  });
+  await page.locator('#bid').tap();
+  await ann.shows({ '#bid-note': /not confirmed yet/ });
+  const { y, height } = await page.locator('#bid-note').boundingBox();
+  assert.ok(y >= 0 && Math.floor(y + height) <= 400, `the note is from ${y} to ${y + height}`);
+  await ann.shows({ '#bid-note': /has not answered/ });
+  await page.evaluate(() => window.reconnect());
+  await ann.shows({ '#bid-note': '', '#bid[data-state="ready"]': 'Bid €100' });
+  assert.equal((await house.must('GET', 'lots/1')).leader, null);
+});
+
 test('the second half of a double tap bids nothing, when a sheet opens or closes', async (t) => {
   const { house, ann } = await newSale(t, [{}]);
   await house.must('POST', 'lots/1/open');
