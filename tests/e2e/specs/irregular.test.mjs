@@ -77,6 +77,7 @@ async function play(node, stream, player, route = `hls/${stream}/index.m3u8`) {
         : window.seen.errors.filter((error) => /fatal|error (?!1001)|media element/.test(error));
       return {
         time: video.currentTime,
+        width: video.videoWidth,
         frames: video.getVideoPlaybackQuality().totalVideoFrames,
         reconnects: library?.stats.reconnects ?? 0,
         errors,
@@ -298,12 +299,14 @@ test('video that changes its size where a keyframe was expected', async () => {
   fs.writeFileSync(`${folder}/sizes.txt`, `file ${clips[0]}\nduration 8\nfile ${clips[1]}\n`);
   runFfmpeg(`-f concat -safe 0 -i ${folder}/sizes.txt -c copy ${folder}/sizes.flv`);
   const show = await publish(fixture.node, 'live/sizes', `${folder}/sizes.flv`);
-  const players = await playAll(show, HTTP_PLAYERS);
+  const [videoJs, ...players] = await playAll(show, ['video.js (segments)', ...HTTP_PLAYERS]);
   await show.at(12);
   await assertPlaying(players);
   await assertInitsLoaded(players);
   await show.at(16);
   await close(players, 2);
+  // It is some seconds behind, and loads the gap of the skipped number.
+  await until('Video.js shows the new size', async () => (await videoJs.state()).width > 128, 5000);
   await finish(show, 4);
 });
 

@@ -11,6 +11,7 @@ mod counters;
 mod dash;
 mod demand;
 mod errors;
+mod gaps;
 mod growing;
 #[doc(hidden)]
 pub mod http1;

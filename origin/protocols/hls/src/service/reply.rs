@@ -210,7 +210,11 @@ pub(super) fn pass_holds() -> Reply {
 /// would stop GStreamer and Video.js.
 pub(super) fn gap(request: &HeaderMap) -> Reply {
     let is_vlc = text(request, &USER_AGENT).is_some_and(|agent| agent.contains("LibVLC/"));
-    let body = if is_vlc { empty_fragment().into() } else { Rope::default() };
+    filled_gap(if is_vlc { empty_fragment().into() } else { Rope::default() })
+}
+
+/// A gap's content, which depends on the player.
+pub(super) fn filled_gap(body: Rope) -> Reply {
     let mut reply = Reply::plain(StatusCode::OK, body);
     reply.push_header(CONTENT_TYPE, media_type(MediaKind::Video));
     reply.push_header(CACHE_CONTROL, CACHE_NEVER);

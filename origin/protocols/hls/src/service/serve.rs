@@ -384,7 +384,9 @@ impl HlsService {
                     self.media(&stream, &source, ("init section", (*version).into()), find).await?;
                 Ok(reply::media(&rope, &format!("i{version}"), source.kind(), headers))
             }
-            Resource::Segment { .. } if query.gap => Ok(reply::gap(headers)),
+            Resource::Segment { rendition, msn } if query.gap => {
+                Box::pin(self.gap(&stream, (rendition, *msn), headers)).await
+            }
             Resource::Segment { rendition, msn } => {
                 let rendition = self
                     .media_source(&stream, rendition, |it| has_complete_segment(it, *msn))

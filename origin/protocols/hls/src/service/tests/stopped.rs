@@ -127,6 +127,35 @@ async fn a_player_that_loads_a_gap_gets_an_empty_segment_that_no_cache_keeps() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_browser_gets_the_next_part_for_a_gap_that_begins_a_discontinuity() {
+    let browser = [(http::header::USER_AGENT, "Mozilla/5.0 (X11; Linux x86_64)")];
+    let server = Server::new();
+    let mut video = server.video();
+    video.group_of_seconds(2);
+    video.skip_groups(1);
+    video.group_of_seconds(2);
+    let mut video = video.republish(vp9());
+    video.skip_groups(1);
+    video.begin();
+    server.settle().await;
+    let path = "/hls/a/-/video/3.m4s?gap=1";
+    assert_eq!(server.get_with(path, &browser).await.status, 503, "the part never came");
+
+    for _ in 0..12 {
+        video.frame();
+    }
+    server.settle().await;
+    let gap = server.get_with(path, &browser).await;
+    assert_eq!((gap.status, gap.header(CACHE_CONTROL)), (200, "no-store"));
+    assert_eq!(gap.body, server.get("/hls/a/-/video/4.0.m4s").await.body);
+    assert_eq!(server.get(path).await.text(), "", "other players would show the part twice");
+    for other in ["0", "1", "99"] {
+        let path = format!("/hls/a/-/video/{other}.m4s?gap=1");
+        assert_eq!(server.get_with(&path, &browser).await.text(), "", "segment {other}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_rendition_of_a_removed_track_is_unlisted() {
     let (server, mut video) = running().await;
     let mut audio = Rig::on(&server.broadcast, "audio", aac());
