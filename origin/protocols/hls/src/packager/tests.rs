@@ -505,6 +505,34 @@ fn only_a_single_gap_follows_the_discontinuity() {
 }
 
 #[test]
+fn a_gap_after_a_discontinuity_ends_at_the_date_of_the_next_segment() {
+    let cases = [
+        (-100_000, ["01.899000", "01.900000"]),
+        (500_000, ["02.000000", "02.500000"]),
+        (30_000_000, ["30.000000", "32.000000"]),
+    ];
+    for (absence, seconds) in cases {
+        let mut rig = Rig::video(Cadence::Steady(3_000, 1));
+        // The first frame is decoded at midnight, and shown one frame later.
+        rig.wall = WallTime(951_782_400_033_333);
+        rig.group_of_seconds(2);
+        rig.end_group();
+        rig.skip_groups(1);
+        rig.discontinuity = DiscontinuitySeq(1);
+        rig.wall = rig.wall.plus_micros(2_000_000 + absence);
+        rig.begin();
+        assert_eq!(lines(&text(&rig.frame()), "#EXT-X-GAP").len(), 0, "no part, so no date yet");
+        for _ in 0..12 {
+            rig.frame();
+        }
+        let text = text(&rig.now());
+        let dates =
+            seconds.map(|second| format!("#EXT-X-PROGRAM-DATE-TIME:2000-02-29T00:00:{second}Z"));
+        assert_eq!(lines(&text, "#EXT-X-PROGRAM-DATE-TIME")[1..], dates, "{text}");
+    }
+}
+
+#[test]
 fn gaps_do_not_displace_playable_segments() {
     let mut rig = Rig::video(Cadence::Steady(3_000, 1));
     for _ in 0..12 {

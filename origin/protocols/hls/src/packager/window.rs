@@ -61,6 +61,8 @@ pub struct Window {
     closing: bool,
     /// `pts - dts` of the newest group's first frame, in microseconds.
     composition_offset: Option<i64>,
+    /// A group that waits for its first part, because the gap before it needs that part's date.
+    held: Option<(GroupHeader, Arc<Init>)>,
     rates: Rates,
     config: Option<Arc<TrackConfig>>,
     unsupported: Option<String>,
@@ -90,6 +92,9 @@ impl Window {
     /// Applies an event from the cutter. The end of a track does not end the rendition;
     /// [`Self::end`] does.
     pub fn push(&mut self, cut: Cut) {
+        if let Some((header, init)) = self.held.take() {
+            self.open(&header, init);
+        }
         match cut {
             Cut::Begin(header) => self.begin(&header),
             Cut::Part(part) => self.part(part),
@@ -177,6 +182,23 @@ impl Window {
         if last.is_some_and(|last| last >= header.seq) {
             return;
         }
+        if self.begins_discontinuity_with_gap(header) {
+            self.held = Some((header.clone(), init));
+        } else {
+            self.open(header, init);
+        }
+    }
+
+    /// A single gap follows the discontinuity that it meets. Before it, hls.js would load the next
+    /// audio part without waiting for the video's time, and may then load no more audio.
+    fn begins_discontinuity_with_gap(&self, header: &GroupHeader) -> bool {
+        self.segments.back().is_some_and(|last| {
+            header.seq.0 - last.segment.seq.0 == 2
+                && header.discontinuity != last.segment.discontinuity
+        })
+    }
+
+    fn open(&mut self, header: &GroupHeader, init: Arc<Init>) {
         self.fill_gap(header, &init);
         self.segments.push_back(Retained {
             segment: Arc::new(Segment {
@@ -227,14 +249,12 @@ impl Window {
             return;
         }
         let each = self.gap_length(header, missing);
-        let end = last.wall.plus_micros(last.micros());
         let end_ticks = self.segments.back().and_then(|last| last.end_ticks(header));
-        // A single gap follows the discontinuity. Before it, hls.js would load the next audio part
-        // without waiting for the video's time, and may then load no more audio.
-        let (discontinuity, init) = if missing == 1 && jump > 0 {
-            (header.discontinuity, next_init)
+        let (discontinuity, init, date) = if self.begins_discontinuity_with_gap(header) {
+            let lead = each.micros() + self.composition_offset.unwrap_or(0);
+            (header.discontinuity, next_init, header.wall.plus_micros(-lead))
         } else {
-            (last.discontinuity, &last.init)
+            (last.discontinuity, &last.init, last.wall.plus_micros(last.micros()))
         };
         self.closing = false;
         for number in 0..missing {
@@ -245,7 +265,7 @@ impl Window {
             let segment = Segment {
                 seq: GroupSeq(last.seq.0 + 1 + number),
                 discontinuity,
-                wall: end.plus_micros(before * each.micros()),
+                wall: date.plus_micros(before * each.micros()),
                 expected_frames: None,
                 init: Arc::clone(init),
                 state: SegmentState::Gap(each),

@@ -22,6 +22,7 @@ use super::errors::{
     bad_path, bad_request, key_unavailable, media_not_found, not_in_hls, nothing_to_list,
     source_not_started, stream_not_found, stream_pending, too_far, wait_failed,
 };
+use super::gaps;
 use super::observer::RequestObserver;
 use super::path::{PathError, Query, Resource, Route, Target};
 use super::readiness::{
@@ -385,7 +386,7 @@ impl HlsService {
                 Ok(reply::media(&rope, &format!("i{version}"), source.kind(), headers))
             }
             Resource::Segment { rendition, msn } if query.gap => {
-                Box::pin(self.gap(&stream, (rendition, *msn), headers)).await
+                Ok(gaps::reply(&stream, rendition, *msn, headers))
             }
             Resource::Segment { rendition, msn } => {
                 let rendition = self

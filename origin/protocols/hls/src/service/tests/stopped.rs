@@ -136,15 +136,9 @@ async fn a_browser_gets_the_next_part_for_a_gap_that_begins_a_discontinuity() {
     video.group_of_seconds(2);
     let mut video = video.republish(vp9());
     video.skip_groups(1);
-    video.begin();
+    video.group_of_seconds(1);
     server.settle().await;
     let path = "/hls/a/-/video/3.m4s?gap=1";
-    assert_eq!(server.get_with(path, &browser).await.status, 503, "the part never came");
-
-    for _ in 0..12 {
-        video.frame();
-    }
-    server.settle().await;
     let gap = server.get_with(path, &browser).await;
     assert_eq!((gap.status, gap.header(CACHE_CONTROL)), (200, "no-store"));
     assert_eq!(gap.body, server.get("/hls/a/-/video/4.0.m4s").await.body);
