@@ -40,9 +40,17 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Viewers of {{ $labels.stream }} in {{ $labels.region }} stall {{ $value | humanizePercentage }} of the time."
+      - alert: HeadwaterNoCertificate
+        expr: headwater_tls_names_without_certificate > 0 or headwater_tls_certificate_expiry_seconds < time()
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} cannot serve HTTPS for all of its names. `headwater cluster status` there says why."
       - alert: HeadwaterCertificateExpiring
+        # A certificate that lasts only days is always within the 14, so a quarter of its life counts.
         expr: >-
           headwater_tls_certificate_expiry_seconds - time() < 14 * 86400
+          unless headwater_tls_certificate_expiry_seconds - time() > headwater_tls_certificate_lifetime_seconds / 4
           or headwater_cluster_certificate_remaining_seconds < 14 * 86400
         for: 1m
         labels: { severity: warning }

@@ -21,17 +21,20 @@ const fired = new Set();
 let nodes = [];
 let prometheus, api, browser, players, encoder;
 
-function certify(days) {
+/** A certificate of 90 days, of which `daysLeft` remain. */
+function certify(daysLeft) {
   execFileSync(
-    'openssl',
+    'faketime',
     [
+      `${90 - daysLeft} days ago`,
+      'openssl',
       'req',
       '-x509',
       '-newkey',
       'rsa:2048',
       '-nodes',
       '-days',
-      String(days),
+      '90',
       '-subj',
       '/CN=localhost',
       '-keyout',
@@ -152,6 +155,10 @@ testAlert('HeadwaterNodeFull', () => {
 });
 testAlert('HeadwaterCertificateExpiring', () => {
   certify(3);
+  return () => certify(90);
+});
+testAlert('HeadwaterNoCertificate', () => {
+  certify(-1);
   return () => certify(90);
 });
 testAlert('HeadwaterNoLeader', () => pause(nodes[1].program, nodes[2].program));

@@ -18,7 +18,7 @@ run_long_deploy() {
 
 setup_deploy() {
   case $1 in
-    alerts) need_apt prometheus ;;
+    alerts) need_apt prometheus faketime=faketime ;;
     packages) need_apt buildah runc debootstrap dpkg-dev systemd && build_images ;;
     linters) need_deploy_linters ;;
     kubernetes)

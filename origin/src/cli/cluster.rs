@@ -349,6 +349,9 @@ fn description(answer: &Json) -> String {
     for fault in list(answer, "room_faults") {
         out += &format!("FAULT of {}: {}\n", name_of(&fault["node"]), text(fault, "fault"));
     }
+    for problem in list(answer, "tls_problems").iter().filter_map(Json::as_str) {
+        out += &format!("FAULT of this node: {problem}\n");
+    }
     for clock in list(answer, "wrong_clocks") {
         out += &describe_clock(&name_of(&clock["node"]), clock);
     }
@@ -433,6 +436,8 @@ no connection to a-long-name (2): silent
         answer["room_faults"] = serde_json::json!([{ "node": 2, "fault": "no space" }]);
         let text = description(&answer);
         assert!(text.contains("FAULT of node 2: no space") && !text.contains("recover"), "{text}");
+        answer["tls_problems"] = serde_json::json!(["it has no certificate"]);
+        assert!(description(&answer).contains("FAULT of this node: it has no certificate\n"));
         answer["fault"] = "its disk is full".into();
         let text = description(&answer);
         assert!(text.contains("FAULT of this node: its disk is full"), "{text}");

@@ -19,8 +19,8 @@ pub(crate) struct Services {
     pub(crate) capabilities: Capabilities,
     pub(crate) access: Arc<SharedAccess>,
     pub(crate) reloader: Arc<Reloader>,
-    /// Answers ACME's challenges.
-    pub(crate) certificates: Option<Arc<Certificates>>,
+    /// Those of all listeners. The first answers ACME's challenges.
+    pub(crate) certificates: Vec<Arc<Certificates>>,
     pub(crate) addresses: TlsAddresses,
     pub(crate) thumbnails: Thumbnails,
     /// Held from the check that an origin can be spared until it is removed.
@@ -37,6 +37,12 @@ pub(crate) struct Site {
 }
 
 impl Site {
+    /// Why clients of this node get no valid certificate, or why one is not renewed.
+    pub(super) fn tls_problems(&self) -> Vec<String> {
+        let all = self.services.iter().flat_map(|services| &services.certificates);
+        all.filter_map(|certificates| certificates.problem()).collect()
+    }
+
     pub(crate) fn whole(app: &Arc<App>, context: &Arc<Context>, services: &Arc<Services>) -> Self {
         Self {
             app: Arc::clone(app),

@@ -96,6 +96,17 @@ impl Store for NodeBackend {
         Ok(is_replaced)
     }
 
+    fn list(&self, start: &str) -> Vec<(String, Bytes)> {
+        let view = self.cluster.view().borrow().clone();
+        let values = view.shared_below(start);
+        values.map(|(rest, value)| (format!("{start}{rest}"), value.clone())).collect()
+    }
+
+    async fn remove(&self, name: &str, old: Bytes) -> anyhow::Result<()> {
+        let change = |current: Option<&Bytes>| current.filter(|it| **it != old).cloned();
+        Ok(self.cluster.change_shared(name, change).await?)
+    }
+
     fn seal(&self, plain: &[u8]) -> Option<Bytes> {
         self.cluster.seal(plain)
     }
@@ -139,7 +150,7 @@ impl CallHandler for Calls {
     ) -> Pin<Box<dyn Future<Output = Vec<u8>> + Send>> {
         let Self { capabilities, access } = self.clone();
         Box::pin(async move {
-            let answer = match capabilities.answer(&payload).await {
+            let answer = match capabilities.answer_node(from, &payload).await {
                 Some(answer) => answer,
                 None => access.answer(from.0, &payload).await,
             };

@@ -7,16 +7,16 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
+use headwater_config::Tree;
 use headwater_live::listen::available;
 use headwater_rtmp::RtmpServer;
 use headwater_tls::{
-    ACME_PROTOCOL, Acme, AcmeOptions, CertificateFiles, Certificates, ChallengeKind, HttpsClient,
-    Store,
+    ACME_PROTOCOL, Acme, AcmeOptions, CertificateFiles, Certificates, HttpsClient, Store,
 };
+use tokio::sync::watch;
 
 use super::{bind_rtmp, cannot_listen, options};
 use crate::app::App;
-use crate::config::{self, AcmeChallenge};
 use crate::http::server::{HttpOptions, HttpServer};
 
 /// The node's TLS listeners.
@@ -25,8 +25,8 @@ pub(super) struct TlsListeners {
     pub(super) https: Option<HttpServer>,
     pub(super) http3: Option<Http3Server>,
     pub(super) rtmps: Option<RtmpServer>,
-    /// The certificate of `[http.tls]`.
-    pub(super) certificates: Option<Arc<Certificates>>,
+    /// That of `[http.tls]` first. Without HTTPS it is empty, and only answers ACME's challenges.
+    pub(super) certificates: Vec<Arc<Certificates>>,
     /// Tasks that replace the certificates.
     pub(super) renewals: Vec<BoxFuture<'static, ()>>,
 }
@@ -36,18 +36,22 @@ impl TlsListeners {
         app: &App,
         store: Arc<dyn Store>,
         client: HttpsClient,
+        reloads: watch::Receiver<Arc<Tree>>,
     ) -> anyhow::Result<Self> {
         let (config, mut tls) = (app.config.tree(), Self::default());
-        if let Some(files) = config.https_files() {
-            tls.certificates = Some(tls.follow("http.tls", files)?);
-        } else if config.has_https() {
-            let certificates = Certificates::new("http.tls");
-            let acme =
-                Acme::new(acme_options(&config.acme), store, client, Arc::clone(&certificates));
-            tls.renewals.push(acme.run().boxed());
-            tls.certificates = Some(certificates);
+        let certificates = match config.https_files() {
+            Some(files) => tls.follow("http.tls", files)?,
+            None => Arc::clone(tls.certificates.push_mut(Certificates::new("http.tls"))),
+        };
+        certificates.answer_challenges_in(Arc::clone(&store));
+        if config.https_files().is_none() && config.has_https() {
+            let presented = Arc::clone(&certificates);
+            let start = move |options| {
+                Acme::new(options, Arc::clone(&store), client.clone(), Arc::clone(&presented))
+            };
+            tls.renewals.push(follow_acme(reloads, start).boxed());
         }
-        if let Some(certificates) = &tls.certificates {
+        if config.has_https() {
             let listen = available(config.http_tls.listen);
             let options = HttpOptions { listen, ..options::http(config) };
             let https =
@@ -71,7 +75,8 @@ impl TlsListeners {
         if config.rtmp_tls.enabled {
             let certificates = match config.rtmps_files() {
                 Some(files) => tls.follow("rtmp.tls", files)?,
-                None => tls.certificates.clone().context("RTMPS has no certificate")?,
+                None if config.has_https() => certificates,
+                None => anyhow::bail!("RTMPS has no certificate"),
             };
             let rtmps = bind_rtmp(app, "rtmp.tls", config.rtmp_tls.listen).await?;
             tls.rtmps = Some(rtmps.with_tls(certificates.server_config(&[])?));
@@ -86,18 +91,29 @@ impl TlsListeners {
     ) -> anyhow::Result<Arc<Certificates>> {
         let certificates = Certificates::new(section);
         self.renewals.push(files.follow(Arc::clone(&certificates)).context(section)?.boxed());
+        self.certificates.push(Arc::clone(&certificates));
         Ok(certificates)
     }
 }
 
-fn acme_options(acme: &config::Acme) -> AcmeOptions {
-    let domains: Vec<_> = acme.domains.iter().map(ToString::to_string).collect();
-    let mut options = AcmeOptions::new(&domains, acme.directory.as_str().to_owned());
-    options.email.clone_from(&acme.email);
-    match acme.challenge {
-        AcmeChallenge::Any => {}
-        AcmeChallenge::TlsAlpn01 => options.challenges = vec![ChallengeKind::TlsAlpn01],
-        AcmeChallenge::Http01 => options.challenges = vec![ChallengeKind::Http01],
+/// Runs ACME, and begins anew when a reload changes its section. Never returns.
+fn follow_acme(
+    mut reloads: watch::Receiver<Arc<Tree>>,
+    start: impl Fn(AcmeOptions) -> Acme,
+) -> impl Future<Output = ()> {
+    let mut section = reloads.borrow().acme.clone();
+    // At once, so that the first client gets the stored certificate.
+    let mut acme = start(section.options());
+    async move {
+        loop {
+            // To turn ACME off needs a restart.
+            let is_changed = |new: &Arc<Tree>| new.acme != section && !new.acme.domains.is_empty();
+            let changed = async { Some(reloads.wait_for(is_changed).await.ok()?.acme.clone()) };
+            section = tokio::select! {
+                Some(new) = changed => new,
+                () = acme.run() => return,
+            };
+            acme = start(section.options());
+        }
     }
-    options
 }

@@ -1,6 +1,6 @@
 //! The HTTP and HTTPS client for webhooks, key sets, ACME and sources.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::anyhow;
 use base64::Engine as _;
@@ -19,7 +19,7 @@ use rustls::ClientConfig;
 use tokio::sync::OnceCell;
 
 use crate::provider;
-use crate::trust::system_roots;
+use crate::trust::{roots_edition, system_roots};
 
 /// Far more than any key set, certificate chain or webhook answer.
 const RESPONSE_BYTES_MAX: usize = 256 << 10;
@@ -29,13 +29,29 @@ type Pool = Client<HttpsConnector<HttpConnector>, Full<Bytes>>;
 /// Trusts the system's roots and those in `SSL_CERT_FILE`, which it reads at its first request.
 /// Clones share their connections.
 #[derive(Clone, Default)]
-pub struct HttpsClient(Arc<OnceCell<Pool>>);
+pub struct HttpsClient(Arc<Mutex<Connections>>);
+
+#[derive(Default)]
+struct Connections {
+    pool: Arc<OnceCell<Pool>>,
+    has_own_roots: bool,
+    roots_edition: u64,
+}
 
 impl HttpsClient {
     /// A client that trusts what `config` does.
     #[must_use]
     pub fn with_config(config: ClientConfig) -> Self {
-        Self(Arc::new(OnceCell::from(new_pool(config))))
+        let pool = Arc::new(OnceCell::from(new_pool(config)));
+        Self(Arc::new(Mutex::new(Connections { pool, has_own_roots: true, roots_edition: 0 })))
+    }
+
+    fn pool(&self) -> Arc<OnceCell<Pool>> {
+        let mut connections = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if !connections.has_own_roots && connections.roots_edition != roots_edition() {
+            *connections = Connections { roots_edition: roots_edition(), ..Connections::default() };
+        }
+        Arc::clone(&connections.pool)
     }
 
     /// Sends a request and reads the response, without following redirects. The caller limits the
@@ -55,8 +71,9 @@ impl HttpsClient {
     /// # Errors
     /// There is no response.
     pub async fn open(&self, request: Request<Bytes>) -> anyhow::Result<Response<Incoming>> {
+        let pool = self.pool();
         let pool =
-            self.0.get_or_try_init(|| async { tokio::task::spawn_blocking(default_pool).await? });
+            pool.get_or_try_init(|| async { tokio::task::spawn_blocking(default_pool).await? });
         let pool = pool.await?;
         let mut request = request.map(Full::new);
         let agent = HeaderValue::from_static(concat!("headwater/", env!("CARGO_PKG_VERSION")));
@@ -97,4 +114,18 @@ fn new_pool(config: ClientConfig) -> Pool {
     let connector = HttpsConnectorBuilder::new().with_tls_config(config).https_or_http();
     let connector = connector.enable_http1().wrap_connector(tcp);
     Client::builder(TokioExecutor::new()).pool_timer(TokioTimer::new()).build(connector)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_client_of_the_systems_roots_begins_anew_when_they_are_forgotten() {
+        let clients =
+            [HttpsClient::default(), HttpsClient::with_config(crate::remote_config(None).unwrap())];
+        let before = clients.each_ref().map(HttpsClient::pool);
+        crate::forget_roots();
+        assert_eq!([0, 1].map(|at| Arc::ptr_eq(&before[at], &clients[at].pool())), [false, true]);
+    }
 }

@@ -59,7 +59,10 @@ impl CertificateFiles {
                     continue;
                 }
                 match self.parse(&contents) {
-                    Ok(certificate) => certificates.replace(certificate),
+                    Ok(certificate) => {
+                        certificates.replace(certificate);
+                        certificates.set_failure(None);
+                    }
                     // The second file may be about to change.
                     Err(_) if !is_settled => continue,
                     Err(error) => {
@@ -70,6 +73,7 @@ impl CertificateFiles {
                             "cannot reload the certificate; the old one stays in use"
                         );
                         metrics::counter!("headwater_tls_reload_failures_total").increment(1);
+                        certificates.set_failure(Some(error));
                     }
                 }
                 handled = contents;

@@ -11,14 +11,14 @@ mod order;
 mod tests;
 mod trust;
 
-pub use acme::{Acme, AcmeOptions, Store};
+pub use acme::{Acme, AcmeOptions, ExternalAccount, Store};
 pub use certificates::Certificates;
 pub use client::HttpsClient;
 pub use files::CertificateFiles;
 #[doc(hidden)]
 pub use metric_help::METRICS;
 pub use order::{ACME_PROTOCOL, ChallengeKind};
-pub use trust::{Fingerprint, Untrusted, remote_config};
+pub use trust::{Fingerprint, Untrusted, forget_roots, remote_config};
 
 use std::sync::Arc;
 

@@ -2,7 +2,8 @@
 
 use std::fmt;
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use aws_lc_rs::digest::{SHA256, digest};
 use rustls::client::WebPkiServerVerifier;
@@ -15,6 +16,18 @@ use rustls::{
 };
 
 use crate::provider;
+
+static ROOTS_EDITION: AtomicU64 = AtomicU64::new(0);
+
+/// Has later connections read the system's roots again.
+#[doc(hidden)]
+pub fn forget_roots() {
+    ROOTS_EDITION.fetch_add(1, Ordering::Relaxed);
+}
+
+pub(crate) fn roots_edition() -> u64 {
+    ROOTS_EDITION.load(Ordering::Relaxed)
+}
 
 /// The SHA-256 of a certificate.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -94,10 +107,15 @@ pub(crate) fn system_roots() -> RootCertStore {
 /// # Errors
 /// The TLS library has no usable protocol version.
 pub fn remote_config(fingerprint: Option<Fingerprint>) -> Result<ClientConfig, Error> {
-    static ROOTS: OnceLock<Option<Arc<WebPkiServerVerifier>>> = OnceLock::new();
+    static ROOTS: Mutex<Option<(u64, Option<Arc<WebPkiServerVerifier>>)>> = Mutex::new(None);
     // It fails where there are no roots, and then nothing is vouched for.
     let load = || WebPkiServerVerifier::builder_with_provider(system_roots().into(), provider());
-    let roots = ROOTS.get_or_init(|| load().build().ok()).clone();
+    let roots = {
+        let (mut known, edition) =
+            (ROOTS.lock().unwrap_or_else(PoisonError::into_inner), roots_edition());
+        known.take_if(|(read_in, _)| *read_in != edition);
+        known.get_or_insert_with(|| (edition, load().build().ok())).1.clone()
+    };
     let algorithms = provider().signature_verification_algorithms;
     let verifier = Arc::new(Verifier { fingerprint, roots, algorithms });
     let config =

@@ -107,6 +107,16 @@ fn tls_settings(config: &Tree, findings: &mut Findings) {
             "rtmp.tls.key",
             "needs rtmp.tls.certificate",
         ),
+        (
+            config.acme.eab_hmac_key.is_some() && config.acme.eab_key_id.is_none(),
+            "http.tls.acme.eab_hmac_key",
+            "needs http.tls.acme.eab_key_id",
+        ),
+        (
+            config.acme.eab_key_id.is_some() && config.acme.external_account().is_none(),
+            "http.tls.acme.eab_key_id",
+            "needs http.tls.acme.eab_hmac_key, in Base64 as the issuer gives it",
+        ),
         (https.http3 && !config.has_https(), "http.tls.http3", needs_one),
         (moved && !config.has_https(), "http.tls.listen", needs_one),
         (config.has_https() && !config.http.enabled, "http.enabled", "must be true for [http.tls]"),

@@ -82,6 +82,8 @@ struct Status {
     older_origins: Vec<u64>,
     /// This node's disk is too full for its reserve.
     low_on_space: bool,
+    /// Why this node has no valid certificate for HTTPS or RTMPS, or why that is not renewed.
+    tls_problems: Vec<String>,
     /// Origins whose clocks are more than a second from the cluster's time. A relay lists none.
     wrong_clocks: Vec<WrongClock>,
 }
@@ -133,6 +135,7 @@ async fn status(site: Arc<Site>, call: Call) -> Result<Json<Status>, Problem> {
         older_origins: older.into_iter().map(|node| node.0).collect(),
         low_on_space: app.cluster.is_low_on_space(),
         wrong_clocks: app.cluster.wrong_clocks(),
+        tls_problems: site.tls_problems(),
     }))
 }
 

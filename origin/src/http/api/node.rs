@@ -42,6 +42,8 @@ struct Node {
     #[serde(skip_serializing_if = "Option::is_none")]
     recording_folders: Option<Vec<PathBuf>>,
     listeners: Listeners,
+    /// Why HTTPS or RTMPS has no valid certificate, or why that is not renewed.
+    tls_problems: Vec<String>,
     /// Streams that are live or waiting for their publisher.
     streams: usize,
     /// Sessions of publishers and viewers.
@@ -86,6 +88,7 @@ async fn node(site: Arc<Site>, call: Call) -> Result<Json<Node>, Problem> {
             .is_operator()
             .then(|| headwater_record::roots(&site.context.config())),
         listeners: Listeners { plain, https: tls.https, rtmps: tls.rtmps },
+        tls_problems: site.tls_problems(),
         streams: app.streams.list().len(),
         sessions: app.sessions.list().len(),
         load: Load::of(&site.context, &app.probes()),

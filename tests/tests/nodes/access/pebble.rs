@@ -6,7 +6,7 @@ use std::path::Path;
 
 use headwater_tests::cluster::member::{Member, until};
 use headwater_tests::program::Program;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::access::https::{DOMAIN, Https, write_certificate};
 use crate::access::support::free_address;
@@ -27,14 +27,25 @@ impl Pebble {
         https: SocketAddr,
         seconds: u32,
     ) -> Self {
+        Self::start_with(folder, (http, https), json!({ "certificateValidityPeriod": seconds }))
+            .await
+    }
+
+    /// With further keys of its configuration.
+    pub(crate) async fn start_with(
+        folder: &Path,
+        (http, https): (SocketAddr, SocketAddr),
+        keys: Value,
+    ) -> Self {
         let own = write_certificate(folder);
         let [directory, management, dns, dns_management] = [0; 4].map(free_address);
         let file = |name| folder.join(name).display().to_string();
-        let config = json!({ "pebble": {
+        let mut config = json!({ "pebble": {
             "listenAddress": directory, "managementListenAddress": management,
             "certificate": file("cert.pem"), "privateKey": file("key.pem"),
-            "httpPort": http.port(), "tlsPort": https.port(), "certificateValidityPeriod": seconds,
+            "httpPort": http.port(), "tlsPort": https.port(),
         }});
+        config["pebble"].as_object_mut().unwrap().extend(keys.as_object().unwrap().clone());
         std::fs::write(file("pebble.json"), config.to_string()).unwrap();
         let lines = [
             format!(

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use headwater_access::Secret;
 use headwater_media::StreamName;
 
 use crate::{AcmeChallenge, Domain, HttpUrl, Passphrase, all_interfaces, ms, secs, section};
@@ -37,7 +38,8 @@ section! {
 
 section! {
     /// A certificate that is obtained and renewed by ACME, which accepts the issuer's terms. Nodes
-    /// with the same `domains` and `directory` share one.
+    /// with the same `domains` and `directory` share one. After a change, the old one stays in use
+    /// until the new one is there.
     Acme ["http.tls.acme"] {
         /// The host names in the certificate.
         domains: Vec<Domain> = Vec::new();
@@ -48,6 +50,12 @@ section! {
         /// "tls-alpn-01" needs port 443 to reach `http.tls.listen`, "http-01" needs port 80 to reach
         /// `http.listen`. "any" tries them in this order.
         challenge: AcmeChallenge = AcmeChallenge::Any;
+        /// The kind of certificate, if the issuer has several, such as "shortlived". Empty: its default.
+        profile: Option<String> = None;
+        /// For an issuer that needs an external account binding: the key's id.
+        eab_key_id: Option<String> = None;
+        /// That key, in Base64.
+        eab_hmac_key: Option<Secret> = None;
     }
 }
 

@@ -1,23 +1,27 @@
 //! Nodes that share a store and an ACME server, in paused time.
 
+mod changes;
+mod issuer;
 mod server;
 mod store;
 
 use std::sync::{Mutex, MutexGuard};
 
+use bytes::Bytes;
 use rustls::pki_types::CertificateDer;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use self::server::{Fault, HTTP, LIFETIME_SECONDS, Server, TLS_ALPN};
+use self::server::{Fault, HTTP, LIFETIME_SECONDS, Server, TLS_ALPN, token_of};
 use self::store::{NodeStore, SEAL, Shared};
+use super::ordering::REPLICATION_DELAY;
 use super::*;
 use crate::ACME_PROTOCOL;
 use crate::tests::{ALWAYS, Authority, DOMAIN, presented};
 
 /// Enough for an order with a few retries.
 const ORDER_SECONDS: u64 = 20;
-const RENEWAL_SECONDS: u64 = LIFETIME_SECONDS * 2 / 3;
+const RENEWAL_SECONDS: u64 = LIFETIME_SECONDS / 2;
 
 /// A wall clock that follows tokio's.
 #[derive(Clone, Copy)]
@@ -53,6 +57,8 @@ impl Node {
         let server = server.clone();
         acme.clock = Box::new(move || clock.now().cast_signed());
         acme.client = Box::new(move || Box::new(server.clone()));
+        // Once more, by the test's clock.
+        acme.install();
         Self { certificates: acme.certificates.clone(), task: tokio::spawn(acme.run()) }
     }
 
@@ -85,6 +91,29 @@ impl Cluster {
 
     fn start_origin(&self, id: u64) -> Node {
         Node::start(acme(&self.options, &self.shared, Some(id)), self.clock, &self.server)
+    }
+
+    /// An origin whose configuration differs from the relay's.
+    fn start_with(&self, id: u64, options: &AcmeOptions) -> Node {
+        Node::start(acme(options, &self.shared, Some(id)), self.clock, &self.server)
+    }
+
+    fn start_for(&self, id: u64, names: &[&str]) -> Node {
+        let names: Vec<_> = names.iter().map(ToString::to_string).collect();
+        self.start_with(id, &AcmeOptions::new(&names, self.options.directory.clone()))
+    }
+
+    /// Whether a client that asks for `name` gets a valid certificate for it.
+    fn serves(&self, node: &Node, name: &str) -> bool {
+        presented(&node.certificates, name, &[]).is_some_and(|der| {
+            let (_, parsed) = x509_parser::parse_x509_certificate(&der).unwrap();
+            let is_valid = parsed.validity().not_after.timestamp() > self.clock.now().cast_signed();
+            is_valid && der.windows(name.len()).any(|part| part == name.as_bytes())
+        })
+    }
+
+    fn problem_of(&self, node: &Node) -> Option<String> {
+        node.certificates.problem_at(self.clock.now().cast_signed())
     }
 
     fn store(&self) -> MutexGuard<'_, Shared> {
@@ -120,7 +149,7 @@ async fn of_three_origins_one_orders_and_every_node_presents_the_result() {
     let certificate = cluster.relay.certificate().unwrap();
     assert!(origins.iter().all(|origin| origin.certificate().as_ref() == Some(&certificate)));
     assert_eq!(cluster.orders().len(), 1);
-    assert!(cluster.store().values[&cluster.options.entry("account")].starts_with(SEAL));
+    assert!(cluster.store().values[&cluster.options.entry_for(&[], "account")].starts_with(SEAL));
 }
 
 #[tokio::test(start_paused = true)]
@@ -136,7 +165,7 @@ async fn a_restarted_origin_has_the_certificate_at_once_and_orders_none() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_certificate_is_renewed_once_after_two_thirds_of_its_life_by_the_same_account() {
+async fn a_certificate_is_renewed_once_after_half_of_its_short_life_by_the_same_account() {
     let cluster = Cluster::new();
     let _origins = [1, 2].map(|id| cluster.start_origin(id));
     pass(RENEWAL_SECONDS).await;
@@ -154,13 +183,13 @@ async fn a_challenge_is_answered_only_while_it_is_pending_and_only_to_the_acme_s
     let relay = &cluster.relay.certificates;
     let _origin = cluster.start_origin(1);
     sleep(REPLICATION_DELAY / 2).await;
-    assert!(relay.http_challenge("token").is_some());
+    assert!(relay.http_challenge(&token_of(DOMAIN)).is_some());
     assert!(presented(relay, DOMAIN, &[ACME_PROTOCOL]).is_some());
     assert_eq!(relay.http_challenge("other"), None);
     assert_eq!(presented(relay, "other.example", &[ACME_PROTOCOL]), None);
     assert_eq!(presented(relay, DOMAIN, &[b"h2"]), None);
     pass(ORDER_SECONDS).await;
-    assert_eq!(relay.http_challenge("token"), None);
+    assert_eq!(relay.http_challenge(&token_of(DOMAIN)), None);
     assert_eq!(presented(relay, DOMAIN, &[ACME_PROTOCOL]), None);
 }
 

@@ -67,4 +67,15 @@ impl Store for NodeStore {
     fn is_alive(&self, node: u64) -> bool {
         !self.shared.lock().unwrap().dead_nodes.contains(&node)
     }
+
+    fn list(&self, start: &str) -> Vec<(String, Bytes)> {
+        let values = self.shared.lock().unwrap().values.clone();
+        values.into_iter().filter(|(name, _)| name.starts_with(start)).collect()
+    }
+
+    async fn remove(&self, name: &str, old: Bytes) -> anyhow::Result<()> {
+        let mut shared = self.shared.lock().unwrap();
+        shared.values.retain(|known, value| known != name || *value != old);
+        Ok(())
+    }
 }
