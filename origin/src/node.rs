@@ -172,8 +172,8 @@ impl Node {
         .await;
         let rtmp = errors.collect(rtmp);
         let srt = errors.collect(tree.srt.enabled.then(|| bind_srt(&app)));
-        let tls =
-            errors.collect(Some(TlsListeners::bind(&app, backend.clone(), client.clone()).await));
+        let tls = TlsListeners::bind(&app, backend.clone(), client.clone(), reloads.clone()).await;
+        let tls = errors.collect(Some(tls));
         errors.check()?;
         let tls = tls.unwrap_or_default();
         let mut addresses = Addresses::default();
@@ -532,7 +532,9 @@ fn log_startup(app: &App, addresses: &Addresses, tls: TlsAddresses) {
     } else {
         tracing::warn!(
             "OPEN ON LOOPBACK ONLY: publishing, playing and the API are refused from other \
-             machines; [auth] open = true allows any address"
+             machines. To use the console from another one, make the first admin with `headwater \
+             settings set auth.users ops name=ops password=… admin=true`. To let anybody publish and \
+             play, set [auth] open = true"
         );
     }
     if let Some(http) = addresses.http {

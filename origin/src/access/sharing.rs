@@ -141,6 +141,7 @@ impl SharedAccess {
             let version = Some(view.config().version);
             if std::mem::replace(&mut config, version) != version {
                 self.apply_revocations();
+                self.access.set_key_applications(headwater_settings::key_applications(&view));
                 self.apply(&mut self.inputs.lock(), false);
             }
             if views.changed().await.is_err() {

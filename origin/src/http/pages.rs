@@ -87,7 +87,7 @@ async fn acme_challenge(
     token: PathParam,
     uri: Uri,
 ) -> Result<String, Problem> {
-    let answer = || site.services.as_ref()?.certificates.as_ref()?.http_challenge(&token.ok()?);
+    let answer = || site.services.as_ref()?.certificates.first()?.http_challenge(&token.ok()?);
     answer().ok_or_else(|| not_found(&uri))
 }
 

@@ -176,17 +176,20 @@ impl Claims {
         settings: &Settings,
         now: u64,
     ) -> Result<Grant, Refusal> {
-        let expires = self.validate(settings, now)?;
+        let expires = self.validate(settings, signer, now)?;
         if !self.allows(request) {
             let (wanted, claim) = (request.wanted(), claim_for(request.action));
             let why = format!("the token does not allow to {wanted}: it needs {claim}");
             return Err(Reason::NoRight.because(why));
         }
-        let may_operate = signer == Signer::OwnKey || self.names_this_service(settings);
+        // A provider signs for other services too, in whose tokens `admin` means their own.
+        let (_, audience) = settings.issuer_and_audience_for(signer);
+        let may_operate =
+            signer != Signer::KeySet || self.is_for(audience.unwrap_or(DEFAULT_AUDIENCE));
         if !may_operate && matches!(request.action, Action::Look | Action::Admin) {
             return Err(Reason::NoRight.because(format!(
                 "a key set's token may use the API only if it was issued for this service: give it \
-                 \"aud\": \"{DEFAULT_AUDIENCE}\", or set [auth] audience"
+                 \"aud\": \"{DEFAULT_AUDIENCE}\", or set [auth] jwks_audience"
             )));
         }
         let admin = may_operate && self.admin == Some(true);
@@ -233,7 +236,7 @@ impl Claims {
     }
 
     /// Checks the times, the issuer and the audience, and returns the expiry.
-    fn validate(&self, settings: &Settings, now: u64) -> Result<u64, Refusal> {
+    fn validate(&self, settings: &Settings, signer: Signer, now: u64) -> Result<u64, Refusal> {
         let no_expiry = || Reason::TokenMalformed.because("the token has no expiry (exp)");
         let expires = self.exp.ok_or_else(no_expiry)? as u64;
         if expires <= now {
@@ -244,19 +247,18 @@ impl Claims {
             let why = format!("the token is not yet valid: it starts in {early:.0} s");
             return Err(Reason::TokenNotYetValid.because(why));
         }
-        if settings.issuer.is_some() && settings.issuer != self.iss {
+        let (issuer, audience) = settings.issuer_and_audience_for(signer);
+        if issuer.is_some() && issuer != self.iss.as_deref() {
             return Err(Reason::TokenWrongKey.because("the token has another issuer (iss)"));
         }
-        if settings.audience.is_some() && !self.names_this_service(settings) {
+        if audience.is_some_and(|audience| !self.is_for(audience)) {
             return Err(Reason::TokenWrongKey.because("the token is for another audience (aud)"));
         }
         Ok(expires)
     }
 
-    /// A provider signs for other services too, in whose tokens `admin` means their own.
-    fn names_this_service(&self, settings: &Settings) -> bool {
-        let own = settings.audience.as_deref().unwrap_or(DEFAULT_AUDIENCE);
-        texts(self.aud.as_ref()).iter().any(|audience| audience == own)
+    fn is_for(&self, audience: &str) -> bool {
+        texts(self.aud.as_ref()).iter().any(|named| named == audience)
     }
 
     fn allows(&self, request: &AccessRequest) -> bool {

@@ -32,7 +32,7 @@ impl Settings {
                 lines.push(self.describe_streams(None));
             }
             lines.extend(self.describe_tokens());
-            if !self.jwks.is_empty() && self.audience.is_none() {
+            if !self.jwks.is_empty() && self.audience.is_none() && self.jwks_audience.is_none() {
                 let line = "Without [auth] audience, a key set's tokens for ANY service may publish \
                             and play; only those with \"aud\": \"headwater\" may use the API or moderate.";
                 lines.push(line.into());

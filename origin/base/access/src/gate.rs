@@ -12,6 +12,7 @@ use headwater_media::{SessionId, StreamName};
 use crate::backend::{Backend, Call};
 use crate::checks::SlowChecks;
 use crate::identify::{Identifier, Verdict, now, random, unix_now};
+use crate::jwks;
 use crate::leases::Lease;
 use crate::limits::{ClientLimits, Clients, Rate};
 use crate::local::{Caller, Machine};
@@ -21,10 +22,10 @@ use crate::policy::Policy;
 use crate::question::{AccessRequest, Action, Grant, Nearness, Protocol, TokenId};
 use crate::refusal::{Reason, Refusal};
 use crate::revoked::Revoked;
+use crate::rtmp_login::RtmpLogins;
 use crate::settings::{Audience, Settings};
 use crate::shares::Claim;
 use crate::tickets::{Counted, Ticket, Tickets, too_many_sessions};
-use crate::{jwks, password};
 
 /// How often key sets are checked for being due.
 const JWKS_CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -40,6 +41,7 @@ pub struct Access {
     pub(crate) pass_key: Arc<ArcSwapOption<PassKey>>,
     identifier: Arc<Identifier>,
     pub(crate) tickets: Arc<Tickets>,
+    pub(crate) rtmp_logins: Arc<RtmpLogins>,
     slow_checks: Arc<SlowChecks>,
     is_encrypted_only: Arc<OnceLock<StreamFilter>>,
     node: u64,
@@ -62,6 +64,7 @@ impl Access {
             pass_key: Arc::new(ArcSwapOption::from_pointee(pass_key)),
             tickets: Arc::new(Tickets::new(Arc::clone(&identifier))),
             identifier,
+            rtmp_logins: Arc::default(),
             slow_checks: Arc::default(),
             is_encrypted_only: Arc::default(),
             node: 0,
@@ -321,7 +324,7 @@ impl Access {
                 ..Grant::default()
             })),
             Err(denied) if !policy.checks_credentials(request.action) => {
-                Err(Reason::NoRight.because(denied.to_string()))
+                Err(Reason::NoRight.because(denied.with_remedy(request.action)))
             }
             Err(_) if policy.settings.is_incomplete => policy.check_complete().map(|()| None),
             // Browsers add a remembered password, and their address, to any site's requests.
@@ -571,6 +574,14 @@ impl Access {
         self.policy.load().settings.proxies.iter().any(|network| network.contains(&peer))
     }
 
+    /// Whether `peer` is one of `[auth] proxy_protocol`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_load_balancer(&self, peer: IpAddr) -> bool {
+        let peer = peer.to_canonical();
+        self.policy.load().settings.proxy_protocol.iter().any(|network| network.contains(&peer))
+    }
+
     /// The `iss` and the `aud` that tokens must have.
     #[doc(hidden)]
     #[must_use]
@@ -599,22 +610,7 @@ impl Access {
         !settings.users.is_empty() || settings.origin_has_users
     }
 
-    /// The nonce with which to ask an RTMP client at `peer` to log in (`authmod=adobe`). `None`
-    /// unless that is the only way to publish: the challenge comes before the stream key, and locks
-    /// out clients with other credentials.
-    #[must_use]
-    pub fn rtmp_challenge(&self, peer: IpAddr) -> Option<String> {
-        let policy = self.policy.load();
-        let settings = &policy.settings;
-        let is_open = |rule| settings.audiences(rule).1 == Audience::Anyone;
-        let has_open_streams = settings.rules.iter().map(Some).chain([None]).any(is_open);
-        let can_answer = settings
-            .users
-            .iter()
-            .any(|it| !it.publish.is_empty() && password::is_plain(&it.password.0));
-        if !can_answer || settings.takes_tokens() || has_open_streams {
-            return None;
-        }
+    pub(crate) fn rtmp_nonce(&self, peer: IpAddr) -> Option<String> {
         self.identifier.logins.nonce(peer.to_canonical(), 0)
     }
 

@@ -174,16 +174,25 @@ impl Identifier {
             }
             (None, None) => wrong_password(),
         };
-        let origin_may_know =
-            matches!(undecided.reason, Reason::TokenWrongKey | Reason::WrongPassword);
+        let origin_may_know = is_unknown(&undecided);
         let asks_origin =
             settings.origin_has_webhook || settings.origin_checks_credentials && origin_may_know;
-        let url = settings.webhook.as_ref().filter(|_| !asks_origin).map(|url| url.0.as_str());
+        let url = settings.webhook.as_ref().filter(|_| !settings.origin_has_webhook);
+        let url = url.map(|url| url.0.as_str());
         if asks_origin || url.is_some() {
-            return self
-                .verdicts
-                .get(request, settings.webhook_cache, self.ask(policy, url, request))
-                .await;
+            let ask = async {
+                if !asks_origin {
+                    return self.ask(policy, url, request).await;
+                }
+                match self.ask(policy, None, request).await {
+                    // What no origin knows is for a relay's own webhook.
+                    Err(refusal) if url.is_some() && is_unknown(&refusal) => {
+                        self.ask(policy, url, request).await
+                    }
+                    verdict => verdict,
+                }
+            };
+            return self.verdicts.get(request, settings.webhook_cache, ask).await;
         }
         if undecided.reason == Reason::WrongPassword {
             self.clients.take(&settings.limits, Rate::FailedLogins, request.address, now())?;
@@ -223,6 +232,11 @@ impl Identifier {
         let silent = || webhook::failed(format!("no answer within {:?}", webhook::TIMEOUT));
         asked.await.map_err(|_| silent())?
     }
+}
+
+/// Whether the credentials are well formed, and may be known elsewhere.
+fn is_unknown(refusal: &Refusal) -> bool {
+    matches!(refusal.reason, Reason::TokenWrongKey | Reason::WrongPassword)
 }
 
 /// The verdict on a token that one of the policy's keys signed. Otherwise the refusal that applies

@@ -35,6 +35,7 @@ mod renewal;
 pub mod request;
 mod revoked;
 mod room;
+mod rtmp_login;
 mod settings;
 #[doc(hidden)]
 pub mod shares;

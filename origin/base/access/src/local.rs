@@ -75,6 +75,25 @@ pub enum Denied {
     Refused(String),
 }
 
+const FIRST_ADMIN: &str = "To sign in from elsewhere, make the first admin on an origin's machine: \
+    `headwater settings set auth.users ops name=ops password='choose a long one' admin=true`";
+
+impl Denied {
+    /// For a node that takes no credentials yet. To open it would make nobody an admin.
+    pub(crate) fn with_remedy(&self, action: Action) -> String {
+        match (self, action) {
+            (Self::NotOperator, _) => format!("{self}. {FIRST_ADMIN}"),
+            (
+                Self::NotOpen { .. } | Self::Proxied { .. } | Self::ForeignHost { .. },
+                Action::Look,
+            ) => {
+                format!("only the node's own machine may use its API, at 127.0.0.1. {FIRST_ADMIN}")
+            }
+            _ => self.to_string(),
+        }
+    }
+}
+
 /// The addresses and names of the node's own machine.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Machine {

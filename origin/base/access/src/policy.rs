@@ -22,6 +22,8 @@ const SCANNED_RULES_MAX: usize = 8;
 pub(crate) enum Signer {
     /// One of `[[auth.keys]]`.
     OwnKey,
+    /// The key with which the API signs.
+    ClusterKey,
     /// One of an identity provider, which may sign for other services too.
     KeySet,
 }
@@ -29,7 +31,7 @@ pub(crate) enum Signer {
 pub(crate) struct Policy {
     pub(crate) settings: Settings,
     pub(crate) is_protected: bool,
-    keys: Vec<Verifier>,
+    keys: Vec<(Verifier, Signer)>,
     rules: PatternIndex,
     /// The position of the first user of each name.
     users: HashMap<String, usize>,
@@ -39,8 +41,14 @@ pub(crate) struct Policy {
 impl Policy {
     /// Key sets that `before` has already fetched are kept.
     pub(crate) fn new(settings: Settings, before: &[Arc<KeySet>]) -> Self {
-        let keys = settings.keys.iter().chain(&settings.cluster_key).filter_map(|key| {
-            Verifier::new(key).inspect_err(|error| tracing::error!(error, "skipping a key")).ok()
+        let own_keys = settings.keys.iter().map(|key| (key, Signer::OwnKey));
+        let cluster_key = settings.cluster_key.iter().map(|key| (key, Signer::ClusterKey));
+        let keys = own_keys.chain(cluster_key).filter_map(|(key, signer)| {
+            let verifier = Verifier::new(key);
+            Some((
+                verifier.inspect_err(|error| tracing::error!(error, "skipping a key")).ok()?,
+                signer,
+            ))
         });
         let key_sets = settings.jwks.iter().map(|url| {
             let known = before.iter().find(|set| set.url == *url).cloned();
@@ -77,8 +85,8 @@ impl Policy {
 
     /// `None` if no key verifies the token.
     pub(crate) fn signer(&self, token: &Token<'_>) -> Option<Signer> {
-        if self.keys.iter().any(|key| token.is_signed_by(key)) {
-            return Some(Signer::OwnKey);
+        if let Some((_, signer)) = self.keys.iter().find(|(key, _)| token.is_signed_by(key)) {
+            return Some(*signer);
         }
         self.key_sets.iter().any(|set| set.verifies(token)).then_some(Signer::KeySet)
     }

@@ -91,10 +91,14 @@ impl HttpRequest<'_> {
         credentials
     }
 
+    /// A proxy may have replaced `Host`. No page can set the other two headers.
     fn is_cross_site(self) -> bool {
+        if !self.headers.contains_key(ORIGIN) || self.text(&FETCH_SITE) == Some("same-origin") {
+            return false;
+        }
         let host = self.uri.authority().map(Authority::as_str).or(self.text(&HOST));
-        let page = self.text(&ORIGIN).map(|origin| origin.split_once("://").map(|(_, host)| host));
-        self.headers.contains_key(ORIGIN) && page.flatten().is_none_or(|page| Some(page) != host)
+        let page = self.text(&ORIGIN).and_then(|origin| Some(origin.split_once("://")?.1));
+        page.is_none() || ![host, self.text(&FORWARDED_HOST)].contains(&page)
     }
 
     fn text(&self, name: &http::HeaderName) -> Option<&str> {
@@ -132,11 +136,14 @@ fn is_local_origin(origin: &HeaderValue, access: &Access) -> bool {
     page.and_then(Uri::host).is_some_and(|host| is_local_host(host, access))
 }
 
+const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
+const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
+
 /// Headers that reveal a proxy.
 static FORWARDED: [HeaderName; 6] = [
     http::header::FORWARDED,
     HeaderName::from_static("x-forwarded-for"),
-    HeaderName::from_static("x-forwarded-host"),
+    FORWARDED_HOST,
     HeaderName::from_static("x-forwarded-proto"),
     HeaderName::from_static("x-real-ip"),
     http::header::VIA,
@@ -198,6 +205,30 @@ mod tests {
         assert_eq!(of("/", "x-forwarded-for", "10.0.0.1"), Nearness::Proxied);
         assert_eq!(of("/", "forwarded", "for=10.0.0.1"), Nearness::Proxied);
         assert_eq!(of("/", "via", "1.1 example.org"), Nearness::Proxied);
+    }
+
+    #[test]
+    fn the_nodes_own_page_is_known_behind_a_proxy_that_replaces_host() {
+        for (name, value, is_cross_site) in [
+            ("sec-fetch-site", "same-origin", false),
+            ("x-forwarded-host", "live.example", false),
+            ("host", "live.example", false),
+            ("sec-fetch-site", "same-site", true),
+            ("x-forwarded-host", "shop.example", true),
+        ] {
+            let mut parts = parts("/");
+            for (name, value) in
+                [("host", "upstream"), ("origin", "https://live.example"), (name, value)]
+            {
+                parts.headers.insert(name, HeaderValue::from_static(value));
+            }
+            let (peer, uri, headers) = ([127, 0, 0, 1].into(), &parts.uri, &parts.headers);
+            assert_eq!(
+                HttpRequest { peer, uri, headers }.is_cross_site(),
+                is_cross_site,
+                "{value}"
+            );
+        }
     }
 
     #[test]

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::geo::Geo;
 use crate::limits::ClientLimits;
 use crate::pattern::StreamGlob;
+use crate::policy::Signer;
 
 /// A text that `Debug` does not show.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -105,6 +106,12 @@ pub struct Settings {
     pub issuer: Option<String>,
     /// The `aud` that tokens must have.
     pub audience: Option<String>,
+    /// In place of `issuer`, for the tokens of `jwks`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub jwks_issuer: Option<String>,
+    /// In place of `audience`, for the tokens of `jwks`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub jwks_audience: Option<String>,
     /// Users with passwords.
     pub users: Vec<User>,
     /// The first rule that matches a stream applies.
@@ -132,6 +139,9 @@ pub struct Settings {
     /// Proxies whose `X-Forwarded-For` is believed.
     #[serde(skip)]
     pub proxies: Vec<IpNet>,
+    /// Load balancers whose PROXY header is believed. Each node has its own.
+    #[serde(skip)]
+    pub proxy_protocol: Vec<IpNet>,
     /// The countries of addresses.
     #[serde(skip)]
     pub geo: Option<Geo>,
@@ -150,6 +160,8 @@ impl Default for Settings {
             jwks: Vec::new(),
             issuer: None,
             audience: None,
+            jwks_issuer: None,
+            jwks_audience: None,
             users: Vec::new(),
             rules: Vec::new(),
             webhook: None,
@@ -161,6 +173,7 @@ impl Default for Settings {
             cluster_key: None,
             is_incomplete: false,
             proxies: Vec::new(),
+            proxy_protocol: Vec::new(),
             geo: None,
             limits: ClientLimits::default(),
         }
@@ -193,6 +206,18 @@ impl Settings {
     pub(crate) fn takes_tokens(&self) -> bool {
         let elsewhere = self.origin_checks_credentials || self.origin_has_webhook;
         !self.keys.is_empty() || !self.jwks.is_empty() || self.webhook.is_some() || elsewhere
+    }
+
+    /// The `iss` and the `aud` that a signer's tokens must have. The cluster's key signs for no other service.
+    pub(crate) fn issuer_and_audience_for(&self, signer: Signer) -> (Option<&str>, Option<&str>) {
+        let (issuer, audience) = (self.issuer.as_deref(), self.audience.as_deref());
+        match signer {
+            Signer::ClusterKey => (None, None),
+            Signer::OwnKey => (issuer, audience),
+            Signer::KeySet => {
+                (self.jwks_issuer.as_deref().or(issuer), self.jwks_audience.as_deref().or(audience))
+            }
+        }
     }
 
     /// Who may play and who may publish where `rule` applies.
@@ -237,6 +262,8 @@ impl Settings {
         add_new(&mut self.users, other.users, |one, other| one.name == other.name);
         self.issuer = self.issuer.take().or(other.issuer);
         self.audience = self.audience.take().or(other.audience);
+        self.jwks_issuer = self.jwks_issuer.take().or(other.jwks_issuer);
+        self.jwks_audience = self.jwks_audience.take().or(other.jwks_audience);
         add_new(&mut self.rules, other.rules, |one, other| one.streams == other.streams);
         if self.webhook.is_none() {
             (self.webhook, self.webhook_cache) = (other.webhook, other.webhook_cache);

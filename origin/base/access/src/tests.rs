@@ -2,6 +2,7 @@
 
 mod crowds;
 mod fairness;
+mod pairs;
 mod recordings;
 mod renewal;
 mod rights;

@@ -72,7 +72,7 @@ pub(crate) struct Claims {
     bid_limit: Option<u64>,
 }
 
-fn texts(claim: &Option<Texts>) -> &[String] {
+pub(crate) fn texts(claim: &Option<Texts>) -> &[String] {
     match claim {
         None => &[],
         Some(Texts::One(text)) => std::slice::from_ref(text),

@@ -10,6 +10,7 @@ mod change;
 mod claims;
 mod error;
 mod hidden;
+mod key_applications;
 mod metric_help;
 mod record;
 mod store;
@@ -36,6 +37,7 @@ use tokio::sync::{Mutex, Semaphore, watch};
 pub use self::api::{ID_RULE, is_id};
 use self::audit::AuditLog;
 use self::error::SettingsError;
+pub use self::key_applications::key_applications;
 pub use self::metric_help::METRICS;
 pub use self::store::{Configured, InForce, Store};
 

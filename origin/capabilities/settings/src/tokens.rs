@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::SettingsService;
 use crate::audit::Series;
-use crate::claims::Claims;
+use crate::claims::{Claims, texts};
 use crate::token_key::cannot_sign;
 
 /// What access control accepts.
@@ -62,6 +62,7 @@ async fn create(
             "a token has at most {TOKEN_BYTES_MAX} bytes: use fewer, wider patterns"
         )));
     }
+    settings.note_key_applications(texts(&claims.publish)).await?;
     members.retain(|name, _| !PRIVATE_CLAIMS.contains(&name.as_str()));
     let entry = settings.audit.entry(call.act(), Some(members));
     match claims.is_for_viewer() {
@@ -72,9 +73,6 @@ async fn create(
     let mut warnings = Vec::new();
     if !access.is_protected() && (claims.play.is_some() || claims.publish.is_some()) {
         warnings.push("the cluster ignores tokens to play and publish until it has an access rule, a user or a key");
-    }
-    if claims.publish.is_some() && access.rtmp_challenge(call.peer.ip()).is_some() {
-        warnings.push("RTMP encoders are asked to log in, since a user has an unhashed password: put ?token= after the server's URL, not after the key");
     }
     Ok(Json(SignedToken { token, jti, expires, warnings }))
 }

@@ -1,9 +1,9 @@
 //! Turns `[auth]` and the TLS sections into settings, reading the files that they name.
 
-use crate::{AuthKey, AuthRule, AuthUser, Tree};
+use crate::{Acme, AcmeChallenge, AuthKey, AuthRule, AuthUser, Tree};
 use anyhow::Context as _;
 use headwater_access::{Geo, Rule, Secret, Settings, StoredAccess, User};
-use headwater_tls::CertificateFiles;
+use headwater_tls::{AcmeOptions, CertificateFiles, ChallengeKind, ExternalAccount};
 
 impl Tree {
     /// The node's own access settings.
@@ -20,11 +20,14 @@ impl Tree {
         settings.jwks = auth.jwks.iter().map(|url| url.as_str().to_owned()).collect();
         settings.issuer.clone_from(&auth.issuer);
         settings.audience.clone_from(&auth.audience);
+        settings.jwks_issuer.clone_from(&auth.jwks_issuer);
+        settings.jwks_audience.clone_from(&auth.jwks_audience);
         settings.users = self.users.iter().map(user).collect();
         settings.rules = self.rules.iter().flat_map(rules).collect();
         settings.webhook = auth.webhook.as_ref().map(|url| Secret(url.as_str().to_owned()));
         settings.webhook_cache = auth.webhook_cache;
         settings.proxies.clone_from(&auth.proxies);
+        settings.proxy_protocol.clone_from(&auth.proxy_protocol);
         let geo = auth.geo.as_deref().map(Geo::open).transpose();
         settings.geo = geo.map_err(anyhow::Error::msg).context("auth.geo")?;
         settings.limits.sessions = limits.client_sessions;
@@ -61,6 +64,30 @@ impl Tree {
         let tls = &self.rtmp_tls;
         let certificate = tls.certificate.as_ref().filter(|_| tls.enabled)?;
         Some(CertificateFiles::new(certificate, tls.key.as_deref()))
+    }
+}
+
+impl Acme {
+    /// `None` unless both of its keys are given, and valid.
+    pub(crate) fn external_account(&self) -> Option<ExternalAccount> {
+        ExternalAccount::new(self.eab_key_id.as_ref()?, &self.eab_hmac_key.as_ref()?.0)
+    }
+
+    /// What the node orders.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn options(&self) -> AcmeOptions {
+        let domains: Vec<_> = self.domains.iter().map(ToString::to_string).collect();
+        let mut options = AcmeOptions::new(&domains, self.directory.as_str().to_owned());
+        options.email.clone_from(&self.email);
+        options.profile.clone_from(&self.profile);
+        options.external_account = self.external_account();
+        match self.challenge {
+            AcmeChallenge::Any => {}
+            AcmeChallenge::TlsAlpn01 => options.challenges = vec![ChallengeKind::TlsAlpn01],
+            AcmeChallenge::Http01 => options.challenges = vec![ChallengeKind::Http01],
+        }
+        options
     }
 }
 

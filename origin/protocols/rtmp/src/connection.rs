@@ -21,6 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::error::RtmpError;
 use super::ingest::{FlvIngest, IngestError};
+use super::login;
 use super::options::{RtmpDeps, RtmpOptions};
 use super::session::{Event, PublishRequest, Refusal, Session};
 
@@ -105,9 +106,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     ) -> Self {
         let seed = deps.clock.now().micros().unsigned_abs();
         let mut session = Session::new(options.session_limits(), seed);
-        if let Some(nonce) = deps.access.rtmp_challenge(peer.ip()) {
-            session.require_login(nonce);
-        }
+        session.defer_connect();
         let received = metrics::counter!("headwater_rtmp_received_bytes_total");
         Self { stream, peer, idle, options, deps, shutdown, session, live: None, received }
     }
@@ -166,7 +165,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             }
             self.count_received(count);
             self.session.received(count);
-            while let Some(event) = self.session.handle(&mut input)? {
+            while let Some(event) = self.next_event(&mut input)? {
                 let was_live = self.live.is_some();
                 self.event(event).await?;
                 if was_live != self.live.is_some() {
@@ -181,6 +180,22 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 // A client that does not read must not delay shutdown.
                 () = &mut shutdown => return Err(shutting_down()),
             }
+        }
+    }
+
+    fn next_event(&mut self, input: &mut BytesMut) -> Result<Option<Event>, RtmpError> {
+        let event = self.session.handle(input)?;
+        if !self.session.is_connecting() {
+            return Ok(event);
+        }
+        let (app, query) = (self.session.app(), self.session.query());
+        let nonce = match Credentials::from_query(query).is_empty() {
+            true => self.deps.access.rtmp_challenge_at(self.peer.ip(), app, query),
+            false => None,
+        };
+        match self.session.answer_connect(nonce.as_deref()) {
+            None => self.session.handle(input),
+            rejection => Ok(rejection),
         }
     }
 
@@ -301,11 +316,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         credentials: Credentials,
     ) -> Result<Live, (Refusal, String)> {
         let deps = &self.deps;
+        let is_anonymous = credentials.is_empty();
         let request =
             AccessRequest::new(Action::Publish, Some(name), Protocol::Rtmp, self.peer.ip());
         let ticket = deps.access.admit(request.with(credentials)).await.map_err(|refusal| {
-            let is_temporary = refusal.retry_after().is_some();
-            (if is_temporary { Refusal::Unavailable } else { Refusal::Denied }, refusal.to_string())
+            if refusal.retry_after().is_some() {
+                return (Refusal::Unavailable, refusal.to_string());
+            }
+            if is_anonymous && deps.access.ask_rtmp_login_next(self.peer.ip(), self.session.app()) {
+                return (Refusal::Denied, format!("{refusal}; {}", login::CONNECT_AGAIN));
+            }
+            (Refusal::Denied, refusal.to_string())
         })?;
         let info = SessionInfo {
             role: Role::Publisher,

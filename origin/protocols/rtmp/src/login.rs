@@ -10,6 +10,10 @@ const LOG_IN: &str = "[ AccessManager.Reject ] : [ code=403 need auth; authmod=a
                       this server needs a user and a password, in the encoder's log-in fields \
                       or after the server's URL (?user=NAME&pass=PASSWORD), not after the key";
 
+/// For an encoder that was not asked, and has shown no credentials.
+pub(crate) const CONNECT_AGAIN: &str =
+    "to use the encoder's log-in fields, connect again, or end the server's URL with ?login";
+
 /// The description with which to reject a `connect` that has this query; `None` to accept it.
 pub(crate) fn rejection(query: &str, nonce: &str) -> Option<String> {
     if !Credentials::from_query(query).is_empty() {

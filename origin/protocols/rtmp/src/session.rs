@@ -103,6 +103,8 @@ pub(crate) enum Received {
 enum State {
     /// Before `connect`.
     New,
+    /// A `connect` waits for the driver to say whether the client must log in.
+    Connecting,
     /// Not publishing. After an earlier publish, trailing media is tolerated.
     Idle { published: bool },
     /// A publish on this message stream awaits a decision.
@@ -123,10 +125,13 @@ pub struct Session {
     state: State,
     app: String,
     tc_url: String,
-    /// The query of the latest publish request.
+    /// The query of `connect`, and then of the latest publish request.
     query: String,
     /// Set if clients must log in at `connect`.
     nonce: Option<String>,
+    /// Whether the driver decides that for each `connect`.
+    defers_connect: bool,
+    connect_transaction: f64,
     streams: u32,
     commands: u32,
     aggregate: Option<Aggregate>,
@@ -158,6 +163,8 @@ impl Session {
             tc_url: String::new(),
             query: String::new(),
             nonce: None,
+            defers_connect: false,
+            connect_transaction: 0.0,
             streams: 0,
             commands: 0,
             aggregate: None,
@@ -203,6 +210,33 @@ impl Session {
     /// Makes clients without credentials log in at `connect`, with this nonce.
     pub fn require_login(&mut self, nonce: String) {
         self.nonce = Some(nonce);
+    }
+
+    /// Makes [`Self::handle`] stop at `connect`, until [`Self::answer_connect`].
+    pub(crate) fn defer_connect(&mut self) {
+        self.defers_connect = true;
+    }
+
+    pub(crate) fn is_connecting(&self) -> bool {
+        self.state == State::Connecting
+    }
+
+    pub(crate) fn app(&self) -> &str {
+        &self.app
+    }
+
+    /// Accepts the `connect`, or with a `nonce` tells a client without credentials to log in.
+    pub(crate) fn answer_connect(&mut self, nonce: Option<&str>) -> Option<Event> {
+        let transaction = self.connect_transaction;
+        if let Some(challenge) = nonce.and_then(|nonce| login::rejection(&self.query, nonce)) {
+            self.state = State::Closed;
+            self.replies.error(transaction, "NetConnection.Connect.Rejected", &challenge);
+            let why = "asked for a user and a password; an encoder that has them connects again";
+            return Some(Event::Close(why.into()));
+        }
+        self.state = State::Idle { published: false };
+        self.replies.connected(transaction);
+        None
     }
 
     /// The queries of the stream key and the server URL, which carry the credentials.
@@ -254,7 +288,7 @@ impl Session {
             self.handshake = None;
         }
         loop {
-            if matches!(self.state, State::Pending(_) | State::Closed) {
+            if matches!(self.state, State::Connecting | State::Pending(_) | State::Closed) {
                 return Ok(None);
             }
             if let Some(event) = self.next_of_aggregate()? {
@@ -487,18 +521,15 @@ impl Session {
             self.replies.error(transaction, "NetConnection.Connect.Rejected", &why);
             return Ok(Some(Event::Close(why)));
         }
-        let query = target::query("", app, tc_url);
-        if let Some(challenge) = self.nonce.as_ref().and_then(|it| login::rejection(&query, it)) {
-            self.state = State::Closed;
-            self.replies.error(transaction, "NetConnection.Connect.Rejected", &challenge);
-            let why = "asked for a user and a password; an encoder that has them connects again";
-            return Ok(Some(Event::Close(why.into())));
-        }
+        self.query = target::query("", app, tc_url);
         self.app = app.to_owned();
         self.tc_url = tc_url.to_owned();
-        self.state = State::Idle { published: false };
-        self.replies.connected(transaction);
-        Ok(None)
+        (self.state, self.connect_transaction) = (State::Connecting, transaction);
+        if self.defers_connect {
+            return Ok(None);
+        }
+        let nonce = self.nonce.clone();
+        Ok(self.answer_connect(nonce.as_deref()))
     }
 
     fn publish(&mut self, stream: u32, key: Option<&Value>) -> Result<Option<Event>, RtmpError> {

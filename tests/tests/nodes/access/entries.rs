@@ -355,6 +355,29 @@ async fn encoders_log_in_with_a_user_and_a_password() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn stream_keys_and_an_encoders_log_in_fields_work_on_one_node() {
+    let mut nodes = support::nodes("keys-and-users");
+    let user = "[[auth.users]]\nname = 'hall'\npassword = 'hall-secret'\npublish = ['*/hall']\n";
+    support::start(&mut nodes, user).await;
+    let (node, clip) = (&nodes.members[0], Clip::create().await.unwrap());
+    let claims = json!({ "publish": ["shop/cam"], "sub": "seller", "expires_in": "1h" });
+    let request = Request::post("/api/v1/tokens").header("content-type", "application/json");
+    let signed = json_of(&node.client().send(request, claims.to_string().into()).await.unwrap());
+    let key = format!("shop/cam?token={}", signed["token"].as_str().unwrap());
+    let log_in = |stream| format!("rtmp://hall:hall-secret@{}/{stream}", node.rtmp);
+    for (url, stream, subject, is_allowed) in [
+        (node.rtmp_url(&key), "shop/cam", "seller", true),
+        (log_in("own/hall"), "own/hall", "hall", true),
+        // Where there are keys too, it is asked only at its second attempt.
+        (log_in("shop/hall"), "shop/hall", "hall", false),
+        (log_in("shop/hall"), "shop/hall", "hall", true),
+    ] {
+        let outcome = outcome(node, clip.publish(&url).unwrap(), stream, subject).await;
+        assert_eq!(outcome == "allowed", is_allowed, "{url}: {outcome}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_publisher_is_ended_when_its_token_expires() {
     let (mut nodes, key) = (support::nodes("expiry"), Key::eddsa());
     support::start(&mut nodes, &key.config).await;

@@ -19,6 +19,12 @@ pub(super) fn check(config: &Tree, findings: &mut Findings) {
     tokens(config, findings);
     openness(config, findings);
     networks("auth.proxies", &config.auth.proxies, findings);
+    networks("auth.proxy_protocol", &config.auth.proxy_protocol, findings);
+    findings.warn_if(
+        config.auth.proxy_protocol.iter().any(|network| network.prefix_len() == 0),
+        "auth.proxy_protocol",
+        "lets every client choose its address: list only your load balancers",
+    );
     findings.warn_if(
         config.auth.proxies.iter().any(|network| network.prefix_len() == 0),
         "auth.proxies",
@@ -36,10 +42,10 @@ pub(super) fn check(config: &Tree, findings: &mut Findings) {
 fn tokens(config: &Tree, findings: &mut Findings) {
     let auth = &config.auth;
     findings.warn_if(
-        !auth.jwks.is_empty() && auth.audience.is_none(),
+        !auth.jwks.is_empty() && auth.audience.is_none() && auth.jwks_audience.is_none(),
         "auth.jwks",
         "without auth.audience, tokens that the provider signs for other services count too, so \
-         its tokens cannot use the API: set auth.audience",
+         its tokens cannot use the API: set auth.jwks_audience",
     );
     for url in &auth.jwks {
         findings.plain_http("auth.jwks", Some(url), "can add a key and sign tokens");

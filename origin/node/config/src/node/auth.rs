@@ -32,6 +32,10 @@ section! {
         /// The `aud` that tokens must have. Empty: any, but a token from `jwks` needs "headwater" to use
         /// the API.
         audience: Option<String> = None;
+        /// In place of `issuer`, for the tokens from `jwks` alone.
+        jwks_issuer: Option<String> = None;
+        /// In place of `audience`, for the tokens from `jwks` alone.
+        jwks_audience: Option<String> = None;
         /// URL of your service, which is asked where no token or user decides.
         webhook: Option<HttpUrl> = None;
         /// How long its answers are reused.
@@ -41,6 +45,9 @@ section! {
         /// Networks of your proxies and CDN. Their X-Forwarded-For gives the client's address for
         /// rules, tokens and limits.
         proxies: Vec<IpNet> = Vec::new();
+        /// Networks of your TCP load balancers, which begin each connection to the HTTP and RTMP ports
+        /// with the client's address, by version 1 or 2 of the PROXY protocol.
+        proxy_protocol: Vec<IpNet> = Vec::new();
     }
 }
 
