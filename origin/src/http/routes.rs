@@ -107,11 +107,16 @@ impl Routes {
         response
     }
 
-    /// Whether `path` starts an HLS player on a full node. DASH players poll their manifest, so it is served.
-    fn refuses_start(&self, path: &str) -> bool {
-        self.starts.as_ref().is_some_and(|starts| starts.is_uplink_full())
-            && path.starts_with("/hls/")
-            && !path.contains("/-/")
+    /// The refusal for a `path` that starts an HLS player on a full node. DASH players poll their manifest,
+    /// so it is served.
+    fn refusal_of_start(&self, path: &str) -> Option<fn() -> Problem> {
+        let starts = self.starts.as_ref()?;
+        let problem: fn() -> Problem = match (starts.is_uplink_full(), starts.lacks_memory()) {
+            (true, _) => errors::uplink_full,
+            (_, true) => errors::memory_full,
+            _ => return None,
+        };
+        (path.starts_with("/hls/") && !path.contains("/-/")).then_some(problem)
     }
 
     /// Keeps one address from taking all of `[limits] hls_waiting` with a few connections.
@@ -132,8 +137,10 @@ impl Routes {
         B: http_body::Body<Data = Bytes, Error: Into<BoxError>> + Send + Sync + 'static,
     {
         if let Some(ends @ Ends { peer, .. }) = ends {
-            if self.refuses_start(request.uri().path()) && request.method() == Method::GET {
-                return refusal(errors::uplink_full());
+            if let Some(problem) = self.refusal_of_start(request.uri().path())
+                && request.method() == Method::GET
+            {
+                return refusal(problem());
             }
             if is_media(request.uri().path()) {
                 let _slot = match self.take_share(peer.ip(), request.version()) {
@@ -160,7 +167,7 @@ impl Routes {
 impl Service for Routes {
     fn takes(&self, path: &str) -> bool {
         // The direct path sends only responses of known length, and the same to every client.
-        let is_usual = !self.advertises_http3 && !self.refuses_start(path);
+        let is_usual = !self.advertises_http3 && self.refusal_of_start(path).is_none();
         is_usual && is_media(path) && !self.hls.is_growing(path)
     }
 

@@ -16,6 +16,8 @@ pub mod layers;
 pub mod listen;
 mod metric_help;
 pub mod ownership;
+#[doc(hidden)]
+pub mod proxy_protocol;
 pub mod recode;
 pub mod sessions;
 #[doc(hidden)]

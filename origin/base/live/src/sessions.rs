@@ -1,6 +1,8 @@
 //! The registry of the node's sessions, which `/api/v1/sessions` lists and kicks.
 
-use std::collections::VecDeque;
+mod memory;
+
+use std::collections::{HashSet, VecDeque};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -111,9 +113,10 @@ pub enum Dismissal {
 /// Why a session cannot be opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum OpenError {
-    /// `[limits] sessions` is reached.
+    /// `[limits] sessions` or `memory_load` is reached.
     #[error(
-        "the node has {0} sessions, its limit (`[limits] sessions`): try another node, or later"
+        "the node has {0} sessions, its limit (`[limits] sessions`, or `memory_load`): try another \
+         node, or later"
     )]
     Full(usize),
     /// The system's random number generator failed.
@@ -154,6 +157,7 @@ struct Shared {
     observer: OnceLock<Observer>,
     /// See [`Sessions::client_share`].
     client_percent: Arc<AtomicU32>,
+    memory: memory::SpareMemory,
 }
 
 impl Shared {
@@ -228,6 +232,7 @@ impl Sessions {
             dismissals: Mutex::default(),
             observer: OnceLock::new(),
             client_percent: Arc::new(AtomicU32::new(share::WHOLE)),
+            memory: memory::SpareMemory::default(),
         };
         Self { shared: Arc::new(shared) }
     }
@@ -243,6 +248,19 @@ impl Sessions {
     #[doc(hidden)]
     pub fn set_client_share(&self, percent: u32) {
         self.shared.client_percent.store(percent, Ordering::Relaxed);
+    }
+
+    /// Sets how many bytes new sessions may take. The publishers of `streams` need none.
+    #[doc(hidden)]
+    pub fn set_spare_memory(&self, bytes: i64, streams: HashSet<StreamName>) {
+        self.shared.memory.set(bytes, streams);
+    }
+
+    /// Whether `[limits] memory_load` refuses new work.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lacks_memory(&self) -> bool {
+        self.shared.memory.is_used_up()
     }
 
     /// Registers a connected session until the handle is dropped.
@@ -289,6 +307,12 @@ impl Sessions {
     #[must_use]
     pub fn subject(&self, id: SessionId) -> Option<String> {
         self.shared.sessions.get(&id)?.subject.clone()
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn protocol(&self, id: SessionId) -> Option<&'static str> {
+        Some(self.shared.sessions.get(&id)?.info.protocol)
     }
 
     /// The share of a publisher's packets that were lost lately, if its protocol has reported it.
@@ -343,6 +367,11 @@ impl Sessions {
             counters: Arc::clone(&counters),
             kicked: kicked.clone(),
         };
+        if !self.shared.memory.take(&info) {
+            metrics::counter!("headwater_sessions_refused_total", "reason" => "memory")
+                .increment(1);
+            return Err(OpenError::Full(self.count()));
+        }
         let limit = match info.role {
             Role::Publisher => self.shared.limit,
             Role::Viewer => self.shared.limit - self.shared.limit / PUBLISHER_RESERVE_DIVISOR,

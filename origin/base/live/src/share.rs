@@ -37,10 +37,21 @@ impl ClientShare {
     #[must_use]
     pub fn of(&self, peer: IpAddr, limit: usize) -> Option<usize> {
         let percent = self.percent.load(Ordering::Relaxed);
-        if percent >= WHOLE || self.is_own(peer) || self.access.is_proxy(peer) {
+        let access = &self.access;
+        if percent >= WHOLE
+            || self.is_own(peer)
+            || access.is_proxy(peer)
+            || access.is_load_balancer(peer)
+        {
             return None;
         }
         Some(limit.saturating_mul(percent as usize).div_ceil(WHOLE as usize).max(1))
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn access(&self) -> &Access {
+        &self.access
     }
 
     /// Whether `peer` is this machine.

@@ -83,6 +83,11 @@ pub trait StartObserver: Send + Sync {
     /// Whether `[limits] uplink_load` refuses further viewers.
     fn is_uplink_full(&self) -> bool;
 
+    /// Whether `[limits] memory_load` does.
+    fn lacks_memory(&self) -> bool {
+        false
+    }
+
     /// Begins a trace with the step `authorize`, if this start is one of those that are traced.
     fn trace(&self, stream: &StreamName, headers: &HeaderMap) -> Option<Box<dyn StartTrace>>;
 }

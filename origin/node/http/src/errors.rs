@@ -18,6 +18,15 @@ pub fn uplink_full() -> Problem {
     )
 }
 
+/// 503 for a new viewer under `[limits] memory_load`.
+pub fn memory_full() -> Problem {
+    metrics::counter!("headwater_viewers_refused_total").increment(1);
+    limit_reached(
+        "this node's memory is full ([limits] memory_load): try another node, or later",
+        5,
+    )
+}
+
 /// 404 for a session.
 pub fn no_such_session() -> Problem {
     Problem::new(

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use headwater_access::Access;
 use headwater_live::listen;
+use headwater_live::proxy_protocol::Arrivals;
 use headwater_live::share::ClientShare;
 use headwater_live::slots::{Idle, Open, Slots};
 use socket2::SockRef;
@@ -107,7 +108,7 @@ impl HttpServer {
         let shutdown = Arc::new(ShutdownSignal::default());
         let mut tasks = JoinSet::new();
         let files = BodyFiles::new(self.limits.segment_files);
-        let mut failures = 0_u64;
+        let (mut arrivals, mut failures) = (Arrivals::default(), 0_u64);
         loop {
             let may_accept = slots.may_accept(tasks.len());
             let accepted = tokio::select! {
@@ -118,10 +119,10 @@ impl HttpServer {
                     slots.remove(finished.map_or_else(|error| error.id(), |(id, ())| id));
                     continue;
                 }
-                accepted = self.listener.accept(), if may_accept => accepted,
+                accepted = arrivals.accept(&self.listener, self.limits.share.access()), if may_accept => accepted,
             };
             let (stream, peer) = match accepted {
-                Ok((stream, peer)) => (stream, listen::unmapped(peer)),
+                Ok(accepted) => accepted,
                 Err(error) => {
                     if failures.is_multiple_of(ACCEPT_FAILURES_PER_LOG) {
                         tracing::warn!(%error, failures, "cannot accept an HTTP connection");
@@ -148,7 +149,7 @@ impl HttpServer {
             };
             slots.insert(peer, idle, tasks.spawn(connection.serve(stream)));
         }
-        drop(self.listener);
+        drop((self.listener, arrivals));
         shutdown.begin();
         let ended = async { while tasks.join_next().await.is_some() {} };
         tokio::select! {

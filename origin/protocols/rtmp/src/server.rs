@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use headwater_access::log_limit::LogLimit;
 use headwater_live::listen;
+use headwater_live::proxy_protocol::Arrivals;
 use headwater_live::share::ClientShare;
 use headwater_live::slots::{Idle, Open, Slots};
 use tokio::net::{TcpListener, TcpStream};
@@ -64,7 +65,7 @@ impl RtmpServer {
     /// them to close.
     pub async fn run(self, shutdown: CancellationToken) {
         let mut slots = Slots::new("rtmp", self.options.connections, EVICTION_GRACE);
-        let mut tasks = JoinSet::new();
+        let (mut arrivals, mut tasks) = (Arrivals::default(), JoinSet::new());
         loop {
             let may_accept = slots.may_accept(tasks.len());
             let accepted = tokio::select! {
@@ -74,11 +75,11 @@ impl RtmpServer {
                     slots.remove(ended(result));
                     continue;
                 }
-                accepted = self.listener.accept(), if may_accept => accepted,
+                accepted = arrivals.accept(&self.listener, &self.deps.access), if may_accept => accepted,
             };
             match accepted {
                 Ok((stream, peer)) => {
-                    self.start(stream, listen::unmapped(peer), &mut slots, &mut tasks, &shutdown);
+                    self.start(stream, peer, &mut slots, &mut tasks, &shutdown);
                 }
                 Err(error) => {
                     tracing::warn!(%error, "an RTMP connection could not be accepted");
@@ -87,7 +88,7 @@ impl RtmpServer {
                 }
             }
         }
-        drop(self.listener);
+        drop((self.listener, arrivals));
         while let Some(result) = tasks.join_next_with_id().await {
             ended(result);
         }

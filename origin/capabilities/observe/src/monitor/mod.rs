@@ -2,6 +2,7 @@
 
 mod load;
 mod lost_relays;
+mod memory;
 mod publisher;
 mod sample;
 #[cfg(test)]
@@ -68,7 +69,9 @@ impl Monitor {
     /// Runs until it is dropped.
     pub(crate) async fn run(self: Arc<Self>) {
         let (mut changes, mut lost_relays) = (self.context.streams.watch(), LostRelays::default());
+        let mut memory = memory::MemoryGuard::default();
         loop {
+            memory.check(&self.context, self.bitrates()).await;
             changes.mark_unchanged();
             if self.context.streams.is_empty() {
                 tokio::select! {
@@ -88,6 +91,14 @@ impl Monitor {
             );
             lost_relays.forget(&self.context, config.cluster.forget_relays_after).await;
         }
+    }
+
+    /// Of the publishers. A source that nobody uses keeps no window, so sources are left out.
+    fn bitrates(&self) -> HashMap<StreamName, u64> {
+        let is_source = |session| self.context.sessions.protocol(session) == Some("pull");
+        let publishers = self.publishers.lock();
+        let pushed = publishers.iter().filter(|(_, (session, _))| !is_source(*session));
+        pushed.map(|(name, (_, health))| (name.clone(), health.bitrate())).collect()
     }
 
     /// Whether `[limits] uplink_load` refuses further viewers.

@@ -94,5 +94,8 @@ section! {
         /// Further WebRTC and HLS viewers are refused while the machine sends more than this
         /// percentage of [cluster] capacity. 0: no limit.
         uplink_load: u32 = 0, in (0, 100);
+        /// Further streams and viewers are refused while the node takes more than this percentage of the
+        /// machine's memory, or of its container's or service's limit. 0: no limit.
+        memory_load: u32 = 85, in (0, 100);
     }
 }

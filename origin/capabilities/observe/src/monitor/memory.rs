@@ -1,0 +1,86 @@
+//! Tells the sessions how much memory is left, so that the node refuses new work before it is killed.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use headwater_context::{Context, memory, metrics};
+use headwater_media::StreamName;
+
+/// What a stream's window takes, by the bytes of its media.
+const OVERHEAD: f64 = 1.6;
+/// Bits per second of a stream that has not been measured yet.
+const USUAL_BITRATE: u64 = 2_500_000;
+
+#[derive(Default)]
+pub(super) struct MemoryGuard {
+    was_short: bool,
+}
+
+impl MemoryGuard {
+    /// `bitrates` are those of this node's publishers.
+    pub(super) async fn check(&mut self, context: &Context, bitrates: HashMap<StreamName, u64>) {
+        let percent = context.config().limits.memory_load;
+        let usable = memory::usable_bytes().ok().filter(|_| percent > 0);
+        let allowed = usable.map(|bytes| bytes as f64 * f64::from(percent) / 100.0);
+        let coming = coming_bytes(context, &bitrates);
+        let spare = || Some(allowed? - metrics::resident_bytes()? - coming);
+        if spare().is_some_and(|bytes| bytes <= 0.0) {
+            // A panic there changes nothing here.
+            let _ = tokio::task::spawn_blocking(return_free_memory).await;
+        }
+        let spare = spare().map_or(i64::MAX, |bytes| bytes as i64);
+        let streams = context.streams.list().iter().map(|it| it.name().clone()).collect();
+        context.sessions.set_spare_memory(spare, streams);
+        match (std::mem::replace(&mut self.was_short, spare <= 0), spare <= 0) {
+            (false, true) => tracing::warn!(
+                limit_mib = usable.unwrap_or_default() >> 20,
+                "memory is short ([limits] memory_load): new streams and viewers are refused"
+            ),
+            (true, false) => tracing::info!("there is memory for new streams and viewers again"),
+            _ => {}
+        }
+    }
+}
+
+/// What the streams will still take, until their windows are full.
+fn coming_bytes(context: &Context, bitrates: &HashMap<StreamName, u64>) -> f64 {
+    let (now, window) = (context.clock.now(), context.startup.media.window);
+    let of_stream = |(name, bitrate): (&StreamName, &u64)| {
+        let since = context.streams.snapshot(name)?.since;
+        let age = Duration::from_micros(now.micros_since(since).try_into().unwrap_or_default());
+        Some(growth(*bitrate, age, window))
+    };
+    bitrates.iter().filter_map(of_stream).sum()
+}
+
+fn growth(bitrate: u64, age: Duration, window: Duration) -> f64 {
+    let is_measured = bitrate > 0 || age > Duration::from_secs(3);
+    let bitrate = if is_measured { bitrate } else { USUAL_BITRATE };
+    bitrate as f64 / 8.0 * window.saturating_sub(age).as_secs_f64() * OVERHEAD
+}
+
+/// glibc keeps freed memory, which would count as used long after a crowd has left.
+fn return_free_memory() {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    {
+        #[allow(unsafe_code, reason = "the function takes no pointer, and any thread may call it")]
+        unsafe extern "C" {
+            safe fn malloc_trim(pad: usize) -> std::ffi::c_int;
+        }
+        malloc_trim(0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stream_counts_for_what_its_window_will_still_take() {
+        let megabytes = |bitrate, age| {
+            (growth(bitrate, Duration::from_secs(age), Duration::from_secs(30)) / 1e6).round()
+        };
+        assert_eq!([megabytes(0, 0), megabytes(5_000_000, 15)], [15.0, 15.0]);
+        assert_eq!([megabytes(0, 10), megabytes(5_000_000, 31)], [0.0, 0.0]);
+    }
+}
