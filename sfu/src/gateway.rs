@@ -45,6 +45,11 @@ impl Gateway {
         self.turn.login(user, SystemTime::now())
     }
 
+    /// Lets TURN clients reach the workers at the addresses that a router forwards to them.
+    pub fn set_forwarded(&self, addresses: Vec<SocketAddr>) {
+        *self.turn.forwarded() = addresses;
+    }
+
     /// Admits a connection, and sets its socket up for media. `None` if a limit refuses it.
     pub fn admit(&self, socket: &TcpStream) -> Option<Admitted> {
         let (peer, local) = tcp::prepare(socket).ok()?;

@@ -294,7 +294,10 @@ async fn preflights_name_methods_and_headers() {
         assert_eq!((response.status, response.body.len()), (200, 0), "{path}");
         assert_eq!(response.header("access-control-allow-methods"), methods, "{path}");
         let headers = response.header("access-control-allow-headers");
-        assert_eq!(headers, "Authorization, Content-Type, If-Match", "{path}");
+        assert_eq!(
+            headers, "Authorization, Content-Type, If-Match, traceparent, tracestate",
+            "{path}"
+        );
     }
     node.stop().await.unwrap();
 }

@@ -137,7 +137,7 @@ impl TurnConnection {
     ) -> Option<Action<'a>> {
         let (allocation, peer, data) = (self.allocation.as_mut()?, peer?, data?);
         let is_permitted = allocation.permissions.contains(&peer.ip())
-            && (allocation.peer == Some(peer) || self.server.peers.contains(&peer));
+            && (allocation.peer == Some(peer) || self.server.has_peer(|own| *own == peer));
         let is_served = is_permitted && *allocation.peer.get_or_insert(peer) == peer;
         is_served.then_some(Action::Relay(allocation.relayed.address, data))
     }
@@ -220,8 +220,8 @@ impl TurnConnection {
     ) -> Result<(), Refusal> {
         let peer = message.xor_peer_address().ok_or(BAD_REQUEST);
         let is_own = |is_it: &dyn Fn(&SocketAddr) -> bool| {
-            let found = self.server.peers.iter().find(|own| is_it(own));
-            found.map(|_| ()).ok_or(FORBIDDEN).inspect_err(|_| metrics::turn_refused("peer"))
+            let found = self.server.has_peer(is_it);
+            found.then_some(()).ok_or(FORBIDDEN).inspect_err(|_| metrics::turn_refused("peer"))
         };
         match (request, &mut self.allocation) {
             (Request::Allocate, None) => {

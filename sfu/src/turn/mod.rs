@@ -24,6 +24,8 @@ pub(crate) struct TurnServer {
     secret: [u8; 32],
     /// The candidates of all workers.
     peers: Vec<SocketAddr>,
+    /// The addresses that a router forwards to them, which clients are offered too.
+    forwarded: Mutex<Vec<SocketAddr>>,
     ports: Mutex<Ports>,
 }
 
@@ -48,7 +50,15 @@ impl Drop for Relayed {
 
 impl TurnServer {
     pub(crate) fn new(secret: [u8; 32], peers: Vec<SocketAddr>) -> Arc<Self> {
-        Arc::new(Self { secret, peers, ports: Mutex::default() })
+        Arc::new(Self { secret, peers, forwarded: Mutex::default(), ports: Mutex::default() })
+    }
+
+    pub(crate) fn forwarded(&self) -> MutexGuard<'_, Vec<SocketAddr>> {
+        self.forwarded.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn has_peer(&self, is_it: impl Fn(&SocketAddr) -> bool) -> bool {
+        self.peers.iter().any(&is_it) || self.forwarded().iter().any(is_it)
     }
 
     pub(crate) fn login(&self, user: &str, now: SystemTime) -> TurnLogin {
@@ -62,8 +72,11 @@ impl TurnServer {
     /// An address for a client that has connected to `local`. Its IP address is that of a candidate:
     /// browsers pair only addresses of one family, and Firefox only those of one private range.
     fn allocate(self: &Arc<Self>, local: IpAddr) -> Option<Relayed> {
-        let ips = self.peers.iter().map(SocketAddr::ip);
-        let ip = ips.min_by_key(|ip| (*ip != local, ip.is_loopback(), ip.is_ipv6()))?;
+        let best_of = |addresses: &[SocketAddr]| {
+            let ips = addresses.iter().map(SocketAddr::ip);
+            ips.min_by_key(|ip| (*ip != local, ip.is_loopback(), ip.is_ipv6()))
+        };
+        let ip = best_of(&self.forwarded()).or_else(|| best_of(&self.peers))?;
         let mut ports = self.ports();
         let later = (ports.last + 1).max(RELAYED_PORTS.start)..RELAYED_PORTS.end;
         let port = later.chain(RELAYED_PORTS).find(|port| !ports.used.contains(port))?;

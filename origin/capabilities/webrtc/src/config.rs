@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use headwater_access::Secret;
 use headwater_config::{Findings, Listener, Schema, Tree, all_interfaces, section};
 
+use crate::forwarded::Forwarded;
 use crate::ice::IceServer;
 
 section! {
@@ -17,7 +18,8 @@ section! {
         /// ports.
         listen: SocketAddr = all_interfaces(8189);
         /// Addresses at which clients reach this node, if they differ from those of its interfaces
-        /// (NAT, containers). Empty: the interfaces' addresses.
+        /// (NAT, containers). Each may be a host name, which is looked up every 20 s, and may end in the
+        /// port that is forwarded to the first worker. Empty: the interfaces' addresses.
         public_addresses: Vec<IpAddr> = Vec::new();
         /// STUN and TURN servers advertised to clients: "stun:HOST:PORT" or "turn:HOST:PORT USER
         /// CREDENTIAL". With `turn_secret`, leave the last two out. The node itself needs none.
@@ -37,6 +39,7 @@ section! {
         /// switches without a handshake when this one fails. Each viewer then has two sessions.
         standby: bool = false;
     }
+    public_addresses also forwarded: Forwarded
 }
 
 impl WebRtcSection {

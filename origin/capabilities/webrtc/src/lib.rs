@@ -6,6 +6,7 @@
 mod config;
 mod events;
 mod forward;
+mod forwarded;
 mod ice;
 mod layer_requests;
 mod layer_switch;
@@ -53,6 +54,7 @@ pub struct WebRtcService {
     observer: Option<Arc<dyn StartObserver>>,
     tls_port: OnceLock<Arc<TlsPort>>,
     forwarding: forward::Slots,
+    lookups: forwarded::Lookups,
     this: Weak<Self>,
 }
 
@@ -67,7 +69,8 @@ impl WebRtcService {
         let (context, tls_port) = (Arc::clone(context), OnceLock::new());
         Arc::new_cyclic(|this| {
             let (forwarding, this) = (forward::Slots::default(), this.clone());
-            Self { context, config, sfu, sessions, observer, tls_port, forwarding, this }
+            let lookups = forwarded::Lookups::new(&config.forwarded, &config.public_addresses);
+            Self { context, config, lookups, sfu, sessions, observer, tls_port, forwarding, this }
         })
     }
 
@@ -80,6 +83,11 @@ impl WebRtcService {
         let own_url = own_url.and_then(|url| url.parse::<Uri>().ok());
         let shared = self.tls_port.get_or_init(|| Arc::new(TlsPort { gateway, port, own_url }));
         Some(shared.clone())
+    }
+
+    fn worker_ports(&self) -> Vec<u16> {
+        let addresses = (self.sfu)().map(|sfu| sfu.addresses()).unwrap_or_default();
+        addresses.iter().map(SocketAddr::port).collect()
     }
 
     fn has_ice_servers(&self) -> bool {
@@ -114,6 +122,11 @@ impl WebRtcService {
 impl Capability for WebRtcService {
     fn routes(self: Arc<Self>) -> Router {
         signalling::router().with_state(self)
+    }
+
+    async fn run(self: Arc<Self>) {
+        let Some(gateway) = (self.sfu)().map(|sfu| sfu.gateway()) else { return };
+        self.lookups.run(gateway, &self.worker_ports()).await;
     }
 
     fn calls(&self) -> &'static [CallKind] {

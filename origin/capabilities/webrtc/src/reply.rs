@@ -24,6 +24,8 @@ const SDP_VALUE: HeaderValue = HeaderValue::from_static(crate::signalling::SDP);
 
 /// How long a browser may cache a preflight response, in seconds.
 const PREFLIGHT_AGE: &str = "86400";
+/// Browsers with OpenTelemetry add the last two to every request.
+const ALLOWED_HEADERS: &str = "Authorization, Content-Type, If-Match, traceparent, tracestate";
 
 /// Adds CORS headers, so that pages of any origin may publish and play.
 pub(crate) fn allow_any_origin(response: &mut Response) {
@@ -43,7 +45,7 @@ pub(crate) fn options(
     let headers = [
         (ALLOW, methods),
         (ACCESS_CONTROL_ALLOW_METHODS, methods),
-        (ACCESS_CONTROL_ALLOW_HEADERS, "Authorization, Content-Type, If-Match"),
+        (ACCESS_CONTROL_ALLOW_HEADERS, ALLOWED_HEADERS),
         (ACCESS_CONTROL_MAX_AGE, PREFLIGHT_AGE),
         (
             HeaderName::from_static(headwater_whip::events::CHANNEL_HEADER),

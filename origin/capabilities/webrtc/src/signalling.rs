@@ -348,7 +348,12 @@ impl Request {
     }
 
     /// Completes the candidates of an answer or ICE restart fragment for this client.
-    fn with_candidates(&self, answer: String) -> String {
+    fn with_candidates(&self, mut answer: String) -> String {
+        if !self.service.config.forwarded.is_empty()
+            && let Some(first_port) = self.service.worker_ports().first()
+        {
+            answer = self.service.lookups.add_candidates(answer, *first_port);
+        }
         let answer = self.prefer_local_address(answer);
         match self.service.tls_port.get() {
             Some(shared) => tls_port::add_candidates(&answer, shared.address(&self.parts).1),
@@ -369,7 +374,8 @@ impl Request {
         let webrtc = &self.service.config;
         let listens = webrtc.listen.ip();
         let reaches = listens.is_unspecified() && (listens.is_ipv6() || here.is_ipv4());
-        reply::prefer_address(&answer, here, reaches && webrtc.public_addresses.is_empty())
+        let is_behind_nat = !webrtc.public_addresses.is_empty() || !webrtc.forwarded.is_empty();
+        reply::prefer_address(&answer, here, reaches && !is_behind_nat)
     }
 
     /// Checks that the session exists and belongs to this stream and protocol: an id alone grants

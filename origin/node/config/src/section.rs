@@ -161,9 +161,24 @@ pub trait View<S> {
     fn apply(self, section: &mut S);
 }
 
+/// What a key takes beyond `T`, the released type of its field.
+#[doc(hidden)]
+pub trait Rest<T>: Sized {
+    /// Describes all valid values.
+    fn allowed() -> String;
+    fn read(input: Input<'_>) -> Option<(T, Self)>;
+    /// Both as one TOML value.
+    fn render(&self, released: &T) -> String;
+}
+
+#[doc(hidden)]
+pub fn read_with_rest<T: Value, R: Rest<T>>(input: Input<'_>) -> Result<(T, R), SetError> {
+    R::read(input).ok_or_else(|| refusal::<T>(input, &R::allowed()))
+}
+
 /// Declares a section: struct, defaults, documentation and setter from one list of keys. Each
 /// `as NAME { … }` holds the keys of a released struct, which becomes a [`View`]. New keys go into
-/// the plain braces.
+/// the plain braces. `KEY also FIELD: TYPE` after them keeps the [`Rest`] of a released key.
 #[macro_export]
 macro_rules! section {
     ($(#[doc = $doc:literal])* $name:ident [$path:literal] $($rest:tt)*) => {
@@ -172,11 +187,14 @@ macro_rules! section {
     (
         @all $docs:tt $name:ident $path:literal
         $(as $(#[$attribute:meta])? $view:ident { $($view_keys:tt)* })*
-        $({ $($keys:tt)* })?
+        $({ $($keys:tt)* } $($wide:ident also $rest:ident: $rest_type:ty)?)?
     ) => {
-        $crate::section!(@struct $docs [non_exhaustive] $name $path $($($view_keys)*)* $($($keys)*)?);
+        $crate::section!(
+            @struct $docs [non_exhaustive] [$($($wide $rest $rest_type)?)?] $name $path
+            $($($view_keys)*)* $($($keys)*)?
+        );
         $(
-            $crate::section!(@struct $docs [$($attribute)?] $view $path $($view_keys)*);
+            $crate::section!(@struct $docs [$($attribute)?] [] $view $path $($view_keys)*);
             $crate::section!(@view $name $view $($view_keys)*);
         )*
     };
@@ -194,7 +212,8 @@ macro_rules! section {
         }
     };
     (
-        @struct [$($section_doc:literal)*] [$($attribute:meta)?] $name:ident $path:literal
+        @struct [$($section_doc:literal)*] [$($attribute:meta)?]
+        [$($wide:ident $rest:ident $rest_type:ty)?] $name:ident $path:literal
         $($(#[doc = $doc:literal])* $key:ident: $ty:ty = $default:expr $(, in $bounds:expr)?;)*
     ) => {
         $(#[doc = $section_doc])*
@@ -203,11 +222,12 @@ macro_rules! section {
         #[allow(unreachable_pub, reason = "a section that only its own crate reads")]
         pub struct $name {
             $($(#[doc = $doc])* pub $key: $ty,)*
+            $(#[doc(hidden)] pub $rest: $rest_type,)?
         }
 
         impl Default for $name {
             fn default() -> Self {
-                Self { $($key: $default,)* }
+                Self { $($key: $default,)* $($rest: Default::default(),)? }
             }
         }
 
@@ -219,13 +239,25 @@ macro_rules! section {
                 &[$($section_doc),*]
             }
             fn keys(&self) -> Vec<$crate::KeyDoc> {
-                vec![$($crate::KeyDoc {
+                let keys = [$($crate::KeyDoc {
                     name: stringify!($key),
                     doc: &[$($doc),*],
                     value: $crate::Value::render(&self.$key),
-                },)*]
+                },)*];
+                $(let keys = keys.map(|key| match key.name {
+                    stringify!($wide) => {
+                        let value = $crate::section::Rest::render(&self.$rest, &self.$wide);
+                        $crate::KeyDoc { value, ..key }
+                    }
+                    _ => key,
+                });)?
+                keys.into()
             }
             fn set(&mut self, key: &str, input: $crate::Input<'_>) -> Result<(), $crate::SetError> {
+                $(if key == stringify!($wide) {
+                    (self.$wide, self.$rest) = $crate::section::read_with_rest(input)?;
+                    return Ok(());
+                })?
                 match key {
                     $(stringify!($key) => {
                         let value = $crate::section::read::<$ty>(input)?;
@@ -237,7 +269,12 @@ macro_rules! section {
                 Ok(())
             }
             fn masked(&self) -> Vec<(&'static str, String)> {
-                vec![$((stringify!($key), $crate::Value::masked(&self.$key)),)*]
+                let keys = [$((stringify!($key), $crate::Value::masked(&self.$key)),)*];
+                $(let keys = keys.map(|(key, value)| match key {
+                    stringify!($wide) => (key, $crate::section::Rest::render(&self.$rest, &self.$wide)),
+                    _ => (key, value),
+                });)?
+                keys.into()
             }
             fn allowed(&self) -> Vec<String> {
                 vec![$(<$ty as $crate::Value>::allowed(),)*]

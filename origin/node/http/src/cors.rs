@@ -16,7 +16,8 @@ pub async fn preflight() -> Response {
         (ACCESS_CONTROL_ALLOW_METHODS, "GET, POST, PUT, PATCH, DELETE"),
         (
             ACCESS_CONTROL_ALLOW_HEADERS,
-            "Authorization, Content-Type, Last-Event-ID, Idempotency-Key, If-None-Match",
+            "Authorization, Content-Type, Last-Event-ID, Idempotency-Key, If-None-Match, \
+             traceparent, tracestate",
         ),
         (ACCESS_CONTROL_MAX_AGE, "86400"),
     ];
