@@ -3,6 +3,7 @@
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use bytes::Bytes;
+use futures_util::future::join_all;
 use headwater_tests::cluster::Member;
 use headwater_tests::cluster::member::{TIMEOUT, until};
 use headwater_tests::namespace::run_isolated;
@@ -52,6 +53,30 @@ fn data_of_the_second_release_opens_whole() {
         until("the folder is marked", || async { format().is_ok_and(|it| it == "3\n") })
             .await
             .expect("no timeout");
+    });
+}
+
+#[test]
+fn origins_that_start_together_and_are_left_alone_keep_the_way_back() {
+    run_isolated(async {
+        let scratch = Scratch::new("released-2-alone");
+        let mut members = unpack(&scratch.0, &["cluster-data-2", "recordings-1"], SOON_AFTER);
+        let origins = &mut members[..3];
+        start(origins).await;
+        // The leader looks after a lot that waits.
+        let has_committed = async |node: &Member| {
+            let metrics = node.client().send(http::Request::get("/metrics"), Bytes::new()).await;
+            String::from_utf8_lossy(&metrics.expect("metrics").body)
+                .contains("\nheadwater_room_batches_total")
+        };
+        let any = || async { join_all(origins.iter().map(has_committed)).await.contains(&true) };
+        until("an origin has committed a batch of its own", any).await.expect("no timeout");
+        for origin in origins.iter() {
+            assert_eq!(
+                std::fs::read_to_string(origin.data().join("cluster/format")).expect("a format"),
+                "1\n"
+            );
+        }
     });
 }
 

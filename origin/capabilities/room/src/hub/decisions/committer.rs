@@ -127,13 +127,16 @@ impl Committer {
         batch.into_iter().map(admit).collect()
     }
 
-    /// Commits a batch. Its notes are left out while some origin may not know them.
+    /// Commits a batch. Its notes are left out while some origin may not know them. A batch that nobody
+    /// asked for is never the first with notes, since that ends the way back to an older release.
     pub(crate) async fn commit(
         &self,
         operations: Vec<Operation>,
         mut notes: Vec<Note>,
     ) -> Result<Committed, Failure> {
-        let has_notes = self.may_use_notes().await;
+        let is_request = |note: &Note| matches!(note, Note::Delete { .. } | Note::Counting { .. });
+        let is_asked_for = !operations.is_empty() || notes.iter().any(is_request);
+        let has_notes = self.has_used_notes() || is_asked_for && self.may_use_notes().await;
         // First, so that it covers the closings of this very batch.
         notes.splice(..0, self.registration());
         let has_newest_rules = has_notes && self.may_use_newest_rules(&operations).await;
@@ -177,8 +180,11 @@ impl Committer {
     }
 
     pub(crate) async fn may_use_notes(&self) -> bool {
-        let has_used_them = self.replica.rooms().extension().is_some();
-        has_used_them || self.node.all_origins_are_current().await
+        self.has_used_notes() || self.node.all_origins_are_current().await
+    }
+
+    fn has_used_notes(&self) -> bool {
+        self.replica.rooms().extension().is_some()
     }
 
     /// A cluster begins to use them with a change by an operator or a clerk, never by its upgrade alone.
