@@ -39,7 +39,7 @@ pub use self::probes::Probes;
 use self::quality::Report;
 pub use self::quality::{ClusterQuality, QualityView};
 pub use self::steering::steering_offer;
-use self::webhooks::Webhooks;
+use self::webhooks::{StreamEvents, Webhooks};
 
 /// Observes a node.
 pub struct Observer {
@@ -47,6 +47,7 @@ pub struct Observer {
     monitor: Arc<Monitor>,
     telemetry: Arc<telemetry::Telemetry>,
     webhooks: Arc<Webhooks>,
+    stream_events: Arc<StreamEvents>,
     steering: steering::Steering,
     history_sums: history::Sums,
 }
@@ -59,6 +60,7 @@ impl Observer {
             history_sums: history::Sums::default(),
             monitor: Monitor::new(context, probes.clone(), Arc::clone(&webhooks)),
             telemetry: telemetry::Telemetry::new(Arc::clone(context), probes),
+            stream_events: StreamEvents::new(&webhooks, &context.cluster),
             webhooks,
             steering: steering::Steering::default(),
         })
@@ -112,7 +114,7 @@ impl Capability for Observer {
         tasks.spawn(Arc::clone(&self.monitor).run());
         tasks.spawn(history::copies::run(Arc::clone(&self.monitor)));
         tasks.spawn(Arc::clone(&self.telemetry).run(Arc::clone(&self.monitor)));
-        tasks.spawn(Arc::clone(&self.webhooks).report_streams(self.context.cluster.clone()));
+        tasks.spawn(Arc::clone(&self.stream_events).run());
         while tasks.join_next().await.is_some() {}
     }
 
@@ -150,6 +152,7 @@ impl Capability for Observer {
     }
 
     async fn finish(&self) {
+        self.stream_events.finish().await;
         self.webhooks.finish().await;
     }
 }
@@ -157,6 +160,10 @@ impl Capability for Observer {
 impl StartObserver for Observer {
     fn is_uplink_full(&self) -> bool {
         self.monitor.is_uplink_full()
+    }
+
+    fn lacks_memory(&self) -> bool {
+        self.context.sessions.lacks_memory()
     }
 
     fn trace(&self, stream: &StreamName, headers: &HeaderMap) -> Option<Box<dyn StartTrace>> {

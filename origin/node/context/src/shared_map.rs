@@ -120,8 +120,8 @@ impl<T: Serialize + DeserializeOwned> SharedMap<T> {
         Ok(result.unwrap_or_else(|| Err(Unreadable::logged(name, "it was not offered")))?)
     }
 
-    /// The hash must never change: the data folder has the result.
-    fn shard_name(&self, stream: &StreamName) -> String {
+    /// The shared value that has the stream. The hash must never change: the data folder has the result.
+    pub fn shard_name(&self, stream: &StreamName) -> String {
         let hash = stream
             .as_str()
             .bytes()

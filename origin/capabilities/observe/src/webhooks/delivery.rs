@@ -38,6 +38,7 @@ const FINAL_REFUSALS: [StatusCode; 3] =
 static FAILURES: LogLimit = LogLimit::new();
 
 pub(super) struct Receiver {
+    id: ReceiverId,
     sender: Arc<Sender>,
     queues: [mpsc::Sender<Bytes>; QUEUES],
     hasher: RandomState,
@@ -60,7 +61,8 @@ impl Receiver {
             tasks.spawn(Arc::clone(&sender).empty(events));
             queue
         });
-        Self { sender, queues, hasher: RandomState::new() }
+        let hash = digest::digest(&digest::SHA256, sender.url().as_bytes());
+        Self { id: hex(&hash.as_ref()[..8]), sender, queues, hasher: RandomState::new() }
     }
 
     pub(super) fn webhook(&self) -> &Webhook {
@@ -84,8 +86,7 @@ impl Receiver {
 
     /// The same on all nodes and across restarts, and no secret of the URL.
     pub(super) fn id(&self) -> ReceiverId {
-        let hash = digest::digest(&digest::SHA256, self.sender.url().as_bytes());
-        hex(&hash.as_ref()[..8])
+        self.id.clone()
     }
 
     /// Sends an event once. `Ok`: the receiver has taken it, or has refused it for good.
@@ -253,6 +254,18 @@ where
 
 fn count(result: &'static str) {
     metrics::counter!("headwater_webhook_events_total", "result" => result).increment(1);
+}
+
+/// For events that there was no room to keep.
+pub(super) fn count_dropped(events: usize) {
+    if events == 0 {
+        return;
+    }
+    metrics::counter!("headwater_webhook_events_total", "result" => "dropped")
+        .increment(events as u64);
+    if FAILURES.may_log() {
+        tracing::warn!(events, "webhook events are lost: too many are waiting for their receivers");
+    }
 }
 
 fn signature(secret: &str, time: i64, body: &[u8]) -> String {

@@ -3,7 +3,7 @@
 mod batches;
 mod by_origin;
 mod delivery;
-mod shows;
+mod streams;
 #[cfg(test)]
 mod tests;
 
@@ -19,25 +19,20 @@ use bytes::Bytes;
 use headwater_access::signing::random_text;
 use headwater_cluster::cluster::Cluster;
 use headwater_cluster::command::Role;
-use headwater_cluster::state::StreamRecord;
-use headwater_cluster::view::View;
 use headwater_config::Tree;
 use headwater_live::clock::Clock;
-use headwater_live::fallback::is_fallback;
 use headwater_live::sessions::{SessionChange, SessionSnapshot};
-use headwater_media::{StreamName, WallTime};
+use headwater_media::StreamName;
 use headwater_tls::HttpsClient;
 use serde_json::{Value, json};
 use tokio_util::task::TaskTracker;
 
 use self::delivery::Receiver;
+pub(crate) use self::streams::StreamEvents;
 use crate::config::Webhook;
 
 /// Maximum wait for queued events when the node stops.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// A view of the cluster, and when this node looked at it.
-type Moment = (Arc<View>, WallTime);
 
 pub(crate) struct Webhooks {
     receivers: ArcSwap<Vec<Arc<Receiver>>>,
@@ -96,56 +91,6 @@ impl Webhooks {
         }
     }
 
-    /// Reports streams as the cluster records them, so a failover is neither an end nor a start.
-    pub(crate) async fn report_streams(self: Arc<Self>, cluster: Cluster) {
-        let mut views = cluster.changes();
-        let mut before = (views.borrow_and_update().clone(), self.clock.now());
-        loop {
-            let (view, at) = &before;
-            let ends = view.owned_streams().filter_map(|(_, it)| self.end_of_show(&cluster, it));
-            let next_end = ends.filter(|end| end > at).min();
-            let micros = next_end.map_or(0, |end| end.micros_since(self.clock.now()).max(0));
-            let wait = Duration::from_micros(micros.unsigned_abs());
-            tokio::select! {
-                changed = views.changed() => if changed.is_err() { return },
-                () = tokio::time::sleep(wait), if next_end.is_some() => {}
-            }
-            let now = (views.borrow_and_update().clone(), self.clock.now());
-            if !self.receivers.load().is_empty() {
-                self.report_changes(&cluster, &before, &now);
-            }
-            before = now;
-        }
-    }
-
-    fn end_of_show(&self, cluster: &Cluster, record: &StreamRecord) -> Option<WallTime> {
-        shows::end_of_show(record.session, is_own(cluster, record), self.reconnect_window)
-    }
-
-    /// A stream's owner reports it; if that has died, the leader does.
-    fn report_changes(&self, cluster: &Cluster, before: &Moment, now: &Moment) {
-        let is_on = |(view, at): &Moment, name: &StreamName| {
-            let record = view.stream(name).filter(|record| record.owner().is_some());
-            record.is_some_and(|it| self.end_of_show(cluster, it).is_none_or(|end| *at < end))
-        };
-        let report = |event, name: &StreamName| {
-            self.send(event, name, name.as_str(), ("session", || Value::Null));
-        };
-        for (name, record) in before.0.owned_streams() {
-            let record = now.0.stream(name).filter(|it| it.owner().is_some()).unwrap_or(record);
-            let is_orphan = !now.0.is_alive(record.claimant.node, record.claimant.incarnation);
-            let reports = is_own(cluster, record) || is_orphan && cluster.is_leader();
-            if reports && is_on(before, name) && !is_on(now, name) {
-                report("stream.ended", name);
-            }
-        }
-        for (name, record) in now.0.owned_streams() {
-            if is_own(cluster, record) && !is_fallback(record.session) && !is_on(before, name) {
-                report("stream.started", name);
-            }
-        }
-    }
-
     fn report_session(
         &self,
         change: SessionChange,
@@ -201,10 +146,6 @@ impl Webhooks {
         let body = Bytes::from(body.to_string());
         receivers.for_each(|receiver| receiver.queue(topic, body.clone()));
     }
-}
-
-fn is_own(cluster: &Cluster, record: &StreamRecord) -> bool {
-    (record.claimant.node, record.claimant.incarnation) == (cluster.node(), cluster.incarnation())
 }
 
 #[async_trait]

@@ -1,12 +1,10 @@
 use std::time::Duration;
 
 use aws_lc_rs::hmac;
-use headwater_cluster::command::Command;
 use headwater_config::{Entry, Tree};
 use headwater_context::Capability as _;
 use headwater_context::calls::CallKind;
 use headwater_context::meeting::KeptEvent;
-use headwater_live::fallback::FallbackSession;
 use headwater_media::WallTime;
 use serde_json::json;
 
@@ -17,7 +15,7 @@ use crate::{SCHEMA, Webhook};
 
 const SECRET: &str = "0123456789abcdef";
 
-fn webhook(url: &str) -> String {
+pub(super) fn webhook(url: &str) -> String {
     format!("[[webhooks]]\nurl = '{url}'\n")
 }
 
@@ -151,44 +149,6 @@ async fn a_broken_receiver_delays_neither_another_nor_the_nodes_end() {
     }
     tokio::time::pause();
     tokio::time::timeout(Duration::from_secs(5), observed.observer.finish()).await.unwrap();
-}
-
-#[tokio::test]
-async fn a_stream_starts_and_ends_as_the_cluster_records_it() {
-    let mut service = Service::start().await;
-    let observed = Observed::serving(&webhook(&service.url)).await;
-    let epoch = observed.claim("cam").await;
-    let started = service.next().await.json();
-    assert_eq!([&started["event"], &started["stream"]], ["stream.started", "cam"]);
-    let cluster = &observed.node.context.cluster;
-    let (node, incarnation) = (cluster.node(), cluster.incarnation());
-    let abandon = Command::Abandon { stream: name("cam"), epoch, node, incarnation };
-    cluster.propose(abandon).await.unwrap();
-    assert_eq!(service.next().await.json()["event"], "stream.ended");
-}
-
-#[tokio::test]
-async fn a_streams_events_tell_of_its_publisher_and_not_of_its_fallback() {
-    let mut service = Service::start().await;
-    let config = format!("[ingest]\nreconnect_window = '10m'\n{}", webhook(&service.url));
-    let observed = Observed::serving(&config).await;
-    let now = observed.node.context.clock.now();
-    let fallback = |publisher_left| FallbackSession { publisher_left }.id(0);
-    observed.claim_as("idle", fallback(None)).await;
-    observed.claim_as("cam", fallback(None)).await;
-    let mut expect = async |event: &str| {
-        let body = service.next().await.json();
-        assert_eq!([&body["event"], &body["stream"]], [event, "cam"]);
-    };
-    observed.claim("cam").await;
-    expect("stream.started").await;
-    // The publisher is back within the window, and then stays away beyond it.
-    observed.claim_as("cam", fallback(Some(now))).await;
-    observed.claim("cam").await;
-    observed.claim_as("cam", fallback(Some(now.plus_micros(-599_000_000)))).await;
-    expect("stream.ended").await;
-    observed.claim("cam").await;
-    expect("stream.started").await;
 }
 
 /// An origin with the stored webhook "hook".

@@ -1,0 +1,100 @@
+//! Sees shows begin and end as the cluster records them, so a failover is neither an end nor a start.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use headwater_cluster::state::StreamRecord;
+use headwater_cluster::view::View;
+use headwater_live::fallback::is_fallback;
+use headwater_media::{StreamName, WallTime};
+
+use super::outbox::OUTBOXES;
+use super::write::Change;
+use super::{StreamEvents, shows};
+
+/// How often an origin looks for shows whose end nobody has seen.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// A view of the cluster, and when this node looked at it.
+type Moment = (Arc<View>, WallTime);
+
+impl StreamEvents {
+    /// Ends with the cluster.
+    pub(super) async fn watch(&self) {
+        let (mut views, clock) = (self.cluster.changes(), self.webhooks.clock);
+        let mut before = (views.borrow_and_update().clone(), clock.now());
+        let mut checks = tokio::time::interval(CHECK_INTERVAL);
+        checks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        loop {
+            let (view, at) = &before;
+            let ends = view.owned_streams().filter_map(|(_, record)| self.end_of_show(record));
+            let next_end = ends.filter(|end| end > at).min();
+            let micros = next_end.map_or(0, |end| end.micros_since(clock.now()).max(0));
+            let wait = Duration::from_micros(micros.unsigned_abs());
+            let is_check_due = tokio::select! {
+                changed = views.changed() => if changed.is_err() { return } else { false },
+                () = tokio::time::sleep(wait), if next_end.is_some() => false,
+                _ = checks.tick() => true,
+            };
+            let now = (views.borrow_and_update().clone(), clock.now());
+            if !self.webhooks.receivers.load().is_empty() {
+                self.note_ends(&before, &now);
+                self.note_starts(&before, &now);
+            }
+            if is_check_due && self.unwritten.lock().is_empty() {
+                self.note_unseen_ends(&now);
+            }
+            before = now;
+        }
+    }
+
+    fn end_of_show(&self, record: &StreamRecord) -> Option<WallTime> {
+        shows::end_of_show(record.session, self.is_own(record), self.webhooks.reconnect_window)
+    }
+
+    pub(super) fn is_own(&self, record: &StreamRecord) -> bool {
+        let claimant = (record.claimant.node, record.claimant.incarnation);
+        claimant == (self.cluster.node(), self.cluster.incarnation())
+    }
+
+    fn is_on(&self, (view, at): &Moment, name: &StreamName) -> bool {
+        let record = view.stream(name).filter(|record| record.owner().is_some());
+        record.is_some_and(|record| self.end_of_show(record).is_none_or(|end| *at < end))
+    }
+
+    /// A stream's owner notes its end; if that has died, the leader does.
+    fn note_ends(&self, before: &Moment, now: &Moment) {
+        for (name, record) in before.0.owned_streams() {
+            let record = now.0.stream(name).filter(|it| it.owner().is_some()).unwrap_or(record);
+            let is_orphan = !now.0.is_alive(record.claimant.node, record.claimant.incarnation);
+            let reports = self.is_own(record) || is_orphan && self.cluster.is_leader();
+            let has_ended = reports && self.is_on(before, name) && !self.is_on(now, name);
+            if has_ended && self.has_receivers(name) {
+                let had_outbox = matches!(OUTBOXES.get(&before.0, name), Ok(Some(_)));
+                self.note(name, if had_outbox { Change::end_if_on } else { Change::end });
+            }
+        }
+    }
+
+    /// Also for a stream that comes from another origin, which may have died before it noted the start.
+    fn note_starts(&self, before: &Moment, now: &Moment) {
+        for (name, record) in now.0.owned_streams() {
+            if !self.is_own(record) || is_fallback(record.session) {
+                continue;
+            }
+            let was_own = before.0.stream(name).is_some_and(|record| self.is_own(record));
+            if !(was_own && self.is_on(before, name)) && self.has_receivers(name) {
+                self.note(name, Change::start);
+            }
+        }
+    }
+
+    fn note_unseen_ends(&self, now: &Moment) {
+        for (name, outbox) in OUTBOXES.readable(&now.0) {
+            if outbox.is_on && !self.is_on(now, &name) && self.is_in_charge(&now.0, &name, &outbox)
+            {
+                self.note(&name, Change::end_if_on);
+            }
+        }
+    }
+}
