@@ -5,6 +5,8 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use headwater_cluster::id::NodeId;
+
 use crate::Capability;
 
 macro_rules! call_kinds {
@@ -31,6 +33,8 @@ call_kinds! {
     PostWebhooks = b'B',
     /// An origin has the leader change settings. The rest is sealed, so no relay can make one.
     ChangeSettings = b'C',
+    /// Ends a session on whichever node has it. JSON follows.
+    EndSession = b'D',
     /// Posts an event to a stream's owner, or copies its state to another origin. JSON follows.
     StreamEvents = b'E',
     /// Has a stream's owner end its fallback. The stream's name follows.
@@ -43,6 +47,8 @@ call_kinds! {
     ContentKey = b'K',
     /// Asks an origin about the streams that it owns. JSON follows.
     OwnedStreams = b'L',
+    /// Has an origin leave a source to the caller, or asks whether it would. JSON follows.
+    MoveSource = b'M',
     /// Has a node apply the stored token key.
     NewTokenKey = b'N',
     /// A relay has an origin post a webhook. The webhook's id, a space and the event follow.
@@ -118,6 +124,12 @@ impl Answerers {
     pub async fn answer(&self, call: &[u8]) -> Option<Vec<u8>> {
         let (kind, body) = CallKind::split(call)?;
         Some(self.0.get(&kind)?.answer(kind, body).await)
+    }
+
+    /// Like [`Self::answer`], for a caller that the cluster has identified.
+    pub async fn answer_node(&self, from: NodeId, call: &[u8]) -> Option<Vec<u8>> {
+        let (kind, body) = CallKind::split(call)?;
+        Some(self.0.get(&kind)?.answer_node(from, kind, body).await)
     }
 }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use axum::Router;
+use headwater_cluster::id::NodeId;
 use headwater_config::{Entry, Tree};
 use headwater_http::api::Api;
 use headwater_media::StreamName;
@@ -32,6 +33,11 @@ pub trait Capability: Send + Sync + 'static {
     /// Answers another node's call, which is of one of the kinds in [`Self::calls`].
     async fn answer(&self, _kind: CallKind, _body: &[u8]) -> Vec<u8> {
         Vec::new()
+    }
+
+    /// In place of [`Self::answer`], where it matters which node calls.
+    async fn answer_node(&self, _from: NodeId, kind: CallKind, body: &[u8]) -> Vec<u8> {
+        self.answer(kind, body).await
     }
 
     /// May refuse a configuration before a reload applies any of it.

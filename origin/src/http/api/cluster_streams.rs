@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use headwater_cluster::id::NodeId;
 use headwater_context::Capability;
 use headwater_context::calls::CallKind;
 use headwater_context::gather::{self, Gathered, gather};
@@ -16,6 +17,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::kick;
 use super::streams::{self, Stream};
 use super::view::ResolutionView;
 use crate::http::Site;
@@ -94,7 +96,14 @@ impl Question {
 #[async_trait]
 impl Capability for Site {
     fn calls(&self) -> &'static [CallKind] {
-        &[CallKind::OwnedStreams]
+        &[CallKind::OwnedStreams, CallKind::EndSession]
+    }
+
+    async fn answer_node(&self, from: NodeId, kind: CallKind, call: &[u8]) -> Vec<u8> {
+        match kind {
+            CallKind::EndSession => kick::answer(&self.context, from, call).await,
+            _ => self.answer(kind, call).await,
+        }
     }
 
     async fn answer(&self, _: CallKind, call: &[u8]) -> Vec<u8> {

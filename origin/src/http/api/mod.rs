@@ -4,6 +4,7 @@
 mod access;
 mod cluster;
 mod cluster_streams;
+mod kick;
 mod node;
 mod operator_token;
 pub(super) mod page_status;

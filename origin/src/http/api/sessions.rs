@@ -21,9 +21,14 @@ pub(super) fn add(api: &mut Scope<'_, Site>) {
     api.add((Method::GET, "/api/v1/sessions"), "listSessions", summary, list)
         .parameter(&STREAM)
         .parameter(&LIMIT);
-    api.add((Method::DELETE, "/api/v1/sessions/{session}"), "endSession", "Ends a session", kick)
-        .parameter(&SESSION)
-        .fails(&[404]);
+    api.add(
+        (Method::DELETE, "/api/v1/sessions/{session}"),
+        "endSession",
+        "Ends a session on any node",
+        kick,
+    )
+    .parameter(&SESSION)
+    .fails(&[404]);
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -60,9 +65,7 @@ async fn list(site: Arc<Site>, call: Call) -> Result<Json<SessionList>, Problem>
 
 async fn kick(site: Arc<Site>, call: Call) -> Result<NoContent, Problem> {
     let id = params::session(&call.name("session").map_err(|_| errors::no_such_session())?)?;
-    if !site.app.sessions.kick(id) {
-        return Err(errors::no_such_session());
-    }
+    super::kick::end(&site.context, &call, id).await?;
     tracing::info!(session = %id, peer = %call.peer, "kicked through the API");
     Ok(NoContent)
 }

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use bytes::Bytes;
-use headwater_tests::cluster::member::until;
+use headwater_tests::cluster::member::{Member, until};
 use headwater_tests::webrtc::{Codec, Viewer};
 use http::Request;
 use serde_json::json;
@@ -130,4 +130,59 @@ async fn one_origin_orders_a_certificate_whose_challenge_reaches_a_relay() {
     nodes.members[2].kill().await.unwrap();
     nodes.members[2].restart().await.unwrap();
     assert_eq!(pebble.next_certificate(origin_https, &[]).await, certificate, "it is stored");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn any_node_ends_any_session_but_a_relay_only_for_an_admin() {
+    let (mut nodes, key) = (support::nodes("kick"), Key::eddsa());
+    support::start(&mut nodes, &key.config).await;
+    nodes.join(1, 0).await.unwrap();
+    support::add_relay(&mut nodes, 2, "").await;
+    let _publishing = support::publish(&nodes.members[0], &key).await;
+    let (viewer, admin) = (key.viewer("a"), key.sign(json!({ "admin": true })));
+    let start_at = async |node| {
+        support::wait_for_playlist(node, &viewer).await;
+        assert_eq!(offer_to_play(node, &format!("token={viewer}")).await.status, 201);
+        let sessions = json_of(&get(node, "/api/v1/sessions").await);
+        sessions["sessions"].as_array().unwrap().last().unwrap()["id"].as_str().unwrap().to_owned()
+    };
+    let kick = async |node: &Member, session: &str, token: &str| {
+        let mut request = Request::delete(format!("/api/v1/sessions/{session}"));
+        if !token.is_empty() {
+            request = request.header("authorization", format!("Bearer {token}"));
+        }
+        node.client().send(request, Bytes::new()).await.unwrap().status
+    };
+    let [first, second, relay] = &nodes.members[..] else { unreachable!() };
+    for (owner, asked, token) in
+        [(first, second, ""), (relay, second, ""), (second, relay, &*admin)]
+    {
+        let session = start_at(owner).await;
+        assert_eq!(kick(asked, &session, token).await, 204);
+        let is_gone = || async { kick(asked, &session, token).await == 404 };
+        until("the session has ended", is_gone).await.unwrap();
+    }
+    let session = start_at(second).await;
+    assert_eq!([kick(relay, &session, "").await, kick(relay, &session, &viewer).await], [403; 2]);
+    assert_eq!(kick(second, &session, "").await, 204);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_issuer_that_demands_an_account_binding_gives_a_certificate_for_it() {
+    let (mut nodes, https) = (support::nodes("binding"), support::free_address(0));
+    let key = "YS1tYWRlLXVwLWtleS1mb3ItdGhlLWFjY291bnQtYmluZGluZy1vZi10aGlzLXRlc3Qh";
+    let demand =
+        json!({ "externalAccountBindingRequired": true, "externalAccountMACKeys": { "ops": key } });
+    let pebble = Pebble::start_with(nodes.folder(), (nodes.members[0].http, https), demand).await;
+    let tls = pebble.config_for(&mut nodes.members[0], https, "http-01");
+    support::start(&mut nodes, &tls).await;
+    let node = &nodes.members[0];
+    let problems =
+        || async { json_of(&get(node, "/api/v1/node").await)["tls_problems"].to_string() };
+    until("the node says why", || async { problems().await.contains("xternal") }).await.unwrap();
+    node.configure(&format!("{tls}eab_key_id = 'ops'\neab_hmac_key = '{key}'\n")).unwrap();
+    support::run(node, "reload").await;
+    pebble.next_certificate(https, &[]).await;
+    until("the problem is over", || async { problems().await == "[]" }).await.unwrap();
+    support::assert_hidden(node, &[key]).await;
 }

@@ -10,7 +10,7 @@ use axum::routing::{any, get};
 use axum::{Extension, Router};
 use bytes::Bytes;
 use headwater_access::Access;
-use http::header::{ALLOW, CONTENT_TYPE, HeaderValue};
+use http::header::{ALLOW, CONTENT_TYPE, HeaderValue, WARNING};
 use http::request::Parts;
 use http::{Method, StatusCode};
 use percent_encoding::percent_decode_str;
@@ -75,6 +75,7 @@ impl Group {
         let Some(operation) = self.at(path).find(|operation| operation.method == method) else {
             return self.other_method(path, is_options);
         };
+        let warning = operation.warning_for(parts.uri.query()).map(|text| [(WARNING, text)]);
         let mut call = Call::new(
             peer,
             (parts, body),
@@ -88,7 +89,7 @@ impl Group {
             return refusal.into_response();
         }
         let answer = self.run(operation, call).await;
-        (operation.allows_any_origin.then_some(ANY_ORIGIN), answer).into_response()
+        (operation.allows_any_origin.then_some(ANY_ORIGIN), warning, answer).into_response()
     }
 
     async fn run(&self, operation: &Operation, call: Call) -> Result<Response, Problem> {

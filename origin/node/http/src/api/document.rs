@@ -17,7 +17,7 @@ const ABOUT: &str = "The current state of a node and its cluster. Errors are \
     need a token or user with the right `api` to read (unless [auth] open = true), and `admin` to \
     change anything. To moderate a room, `moderate` suffices, and to run a sale, `clerk`. \
     A change to a room may carry `Idempotency-Key`, so that a repeat acts once. Unknown members of a body are \
-    refused, and unknown parameters of a query are ignored.";
+    refused. Unknown parameters of a query are ignored, and named in the header `Warning`.";
 const STREAM: &str = "A stream's name: 1 to 8 segments joined by slashes";
 /// Of access control, and of the node's limits.
 const ALL_FAIL: [u16; 4] = [401, 403, 429, 503];

@@ -11,6 +11,7 @@ mod output;
 mod template;
 #[cfg(test)]
 mod tests;
+mod unknown_parameters;
 
 use std::sync::Arc;
 
