@@ -5,7 +5,7 @@ use std::hash::{Hash, Hasher};
 
 use headwater_access::Secret;
 use headwater_config::When;
-use headwater_media::StreamName;
+use headwater_media::{SessionId, StreamName};
 use headwater_tls::Fingerprint;
 use parking_lot::Mutex;
 use schemars::JsonSchema;
@@ -117,6 +117,10 @@ pub(super) struct Connection {
     pub(super) usage: Mutex<Usage>,
     /// Wakes a source that waits for its first viewer.
     pub(super) demand: Notify,
+    /// Ends a source that another origin takes over.
+    pub(super) moved: Notify,
+    /// The last session at another origin that this one has tried to take over.
+    pub(super) tried: Mutex<Option<SessionId>>,
 }
 
 impl Connection {
@@ -127,6 +131,8 @@ impl Connection {
             last_segment: Mutex::default(),
             usage: Mutex::default(),
             demand: Notify::new(),
+            moved: Notify::new(),
+            tried: Mutex::default(),
         }
     }
 

@@ -11,6 +11,7 @@ pub(crate) mod fuzz;
 mod pull;
 mod rtmp;
 mod rtsp;
+mod spread;
 mod srt;
 #[cfg(test)]
 mod tests;
@@ -28,6 +29,7 @@ use anyhow::anyhow;
 use async_trait::async_trait;
 use futures_util::FutureExt as _;
 use headwater_cluster::command::Role;
+use headwater_cluster::id::NodeId;
 use headwater_config::{Tree, When};
 use headwater_context::calls::CallKind;
 use headwater_context::stream_rules::{Rule, Rules};
@@ -109,7 +111,14 @@ impl Capability for Sources {
     }
 
     fn calls(&self) -> &'static [CallKind] {
-        &[CallKind::SourceViewers, CallKind::ListRemotes]
+        &[CallKind::SourceViewers, CallKind::ListRemotes, CallKind::MoveSource]
+    }
+
+    async fn answer_node(&self, from: NodeId, kind: CallKind, call: &[u8]) -> Vec<u8> {
+        match kind {
+            CallKind::MoveSource => self.answer_move(from, call),
+            _ => self.answer(kind, call).await,
+        }
     }
 
     async fn answer(&self, kind: CallKind, stream: &[u8]) -> Vec<u8> {

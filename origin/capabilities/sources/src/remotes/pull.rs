@@ -4,13 +4,12 @@
 use headwater_config::When;
 use headwater_context::calls::CallKind;
 use std::collections::BTreeSet;
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use futures_util::future::join_all;
-use headwater_cluster::command::{NodeState, Role as NodeRole};
+use futures_util::future::{OptionFuture, join_all};
+use headwater_cluster::command::NodeState;
 use headwater_cluster::id::NodeId;
 use headwater_live::ingest::{Publisher, PushError};
 use headwater_live::layers;
@@ -20,7 +19,8 @@ use headwater_media::{StreamName, Track};
 use tokio::sync::mpsc;
 
 use super::{
-    Connection, Direction, PullRule, Sources, State, dormancy, rtmp, rtsp, srt, web, webrtc,
+    Connection, Direction, PullRule, Sources, State, dial, dormancy, rtmp, rtsp, spread, srt, web,
+    webrtc,
 };
 use crate::redundancy::{on_air, published_tracks};
 use crate::remote_url::RemoteProtocol;
@@ -45,6 +45,7 @@ impl Sources {
                 || self.watched.lock().get(stream).is_some_and(|at| at.elapsed() < LINGER)
         };
         let (mut since, mut views) = (Instant::now(), self.context.cluster.changes());
+        let (mut misplaced_since, mut is_moving) = (None, false);
         loop {
             let is_on_air = on_air(&views.borrow_and_update(), stream).is_some();
             if !is_wanted() || self.context.streams.is_draining() || is_on_air {
@@ -52,8 +53,24 @@ impl Sources {
                 // There may be thousands of idle sources, so they do not poll.
                 if is_wanted() {
                     tokio::time::sleep(CHECK_INTERVAL).await;
-                    if is_on_air && views.changed().await.is_err() {
-                        return Ok(());
+                    let misplaced =
+                        self.misplaced(connection).filter(|_| !self.context.streams.is_draining());
+                    misplaced_since =
+                        misplaced.map(|_| misplaced_since.unwrap_or_else(Instant::now));
+                    let due = misplaced_since.map(|since| since + spread::settling_time(stream));
+                    if due.is_some_and(|due| due <= Instant::now()) {
+                        *connection.tried.lock() = misplaced;
+                        is_moving = self.ask_to_move(stream, false).await;
+                        if is_moving {
+                            break;
+                        }
+                    } else if is_on_air {
+                        let settled =
+                            OptionFuture::from(due.map(|due| tokio::time::sleep_until(due.into())));
+                        tokio::select! {
+                            changed = views.changed() => if changed.is_err() { return Ok(()) },
+                            Some(()) = settled => {}
+                        }
                     }
                 } else {
                     connection.demand.notified().await;
@@ -85,9 +102,18 @@ impl Sources {
         let result = tokio::select! {
             result = pull => result,
             () = self.drained(stream), if !srt::is_dialled(&connection.remote.url) => Ok(()),
+            () = connection.moved.notified() => Ok(()),
             () = unwatched, if when != When::Always => Ok(()),
             () = dormancy::follow_use(self, connection), if when == When::Always => Ok(()),
         };
+        if is_moving
+            && connection.state() != State::Connected
+            && let Err(error) = &result
+        {
+            let problem = dial::in_words(error);
+            tracing::info!(%stream, problem, "this origin cannot take a source over, so it stays");
+            return Ok(());
+        }
         let has_yielded = |error: &anyhow::Error| {
             error.downcast_ref::<PublishError>().is_some_and(PublishError::is_busy)
                 || matches!(error.downcast_ref(), Some(PushError::Ended(_)))
@@ -110,27 +136,6 @@ impl Sources {
         }
     }
 
-    /// This node's place among the origins that can pull the stream. The order spreads streams over them.
-    fn rank(&self, stream: &StreamName) -> Option<u32> {
-        let mut nodes = self.pullers(stream);
-        nodes.sort_by_key(|node| {
-            let mut hasher = DefaultHasher::new();
-            (stream, node).hash(&mut hasher);
-            hasher.finish()
-        });
-        nodes.iter().position(|node| *node == self.context.cluster.node()).map(|rank| rank as u32)
-    }
-
-    fn pullers(&self, stream: &StreamName) -> Vec<NodeId> {
-        let view = self.context.cluster.view().borrow().clone();
-        let is_able = |node: &NodeId| {
-            view.node(*node).is_some_and(|record| {
-                record.state() == NodeState::Up && record.info.role == NodeRole::Origin
-            })
-        };
-        self.rules.entries().of(stream).map(|(node, _)| node).filter(is_able).collect()
-    }
-
     /// Claims the stream for a source that has begun to send.
     pub(super) async fn claim(
         &self,
@@ -144,6 +149,10 @@ impl Sources {
             peer: SocketAddr::from(([0; 4], 0)),
         };
         let session = self.context.sessions.open(info)?;
+        let on_air = on_air(&self.context.cluster.view().borrow(), stream);
+        if on_air.is_some() && on_air == *connection.tried.lock() {
+            self.take_over(stream).await;
+        }
         let mut publisher = self.context.streams.publish(stream, &session).await?;
         if connection.remote.direction == Direction::Pull(When::Watched) {
             publisher.wait_long_for_video();

@@ -42,7 +42,18 @@ async fn open(connection: &Connection) -> anyhow::Result<Remote> {
     let url = &connection.remote.url;
     let settings = settings_of(url)?;
     let port = url.url().port().context("the URL needs a port, as in srt://HOST:9000")?;
-    Remote::open(dial::resolve(url.url(), port).await?[0], settings).await.map_err(failure)
+    let mut addresses = dial::resolve(url.url(), port).await?;
+    if !settings.is_caller() {
+        addresses.truncate(1);
+    }
+    let mut first_failure = None;
+    for address in addresses {
+        match Remote::open(address, settings.clone()).await {
+            Ok(remote) => return Ok(remote),
+            Err(error) => first_failure = first_failure.or(Some(error)),
+        }
+    }
+    Err(first_failure.map_or_else(|| anyhow::anyhow!("the host has no address"), failure))
 }
 
 pub(super) async fn pull(sources: &Sources, connection: &Connection) -> anyhow::Result<()> {
