@@ -67,6 +67,10 @@ async function streams(api: Api, { stream, until }: Scene) {
     const { recordings } = ok(await api.GET('/api/v1/recordings', { params: { query: { stream, limit: 1 } } }));
     return recordings[0]?.id === id;
   });
+  const storages = async () => ok(await api.GET('/api/v1/storages')).storages;
+  await until('its storage is remembered', async () => (await storages()).length > 0);
+  const storage = (await storages())[0]?.id ?? '';
+  ok(await api.DELETE('/api/v1/storages/{storage}', { params: { path: { storage } } }));
   await until('the stream has all its parts', async () => {
     const { health, redundancy, recording, renditions } = ok(await api.GET('/api/v1/streams/{stream}', { params }));
     return Boolean(health && redundancy && recording?.upload && renditions.length);

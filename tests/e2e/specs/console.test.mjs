@@ -520,7 +520,7 @@ test('a new stream keeps the retention and limits of wider entries, and a deleti
   assert.deepEqual({ play, networks, countries }, { play: 'token', ...limits });
 
   for (const [section, name, consequence] of [
-    ['record', 'archive', 'the recordings are no longer listed'],
+    ['record', 'archive', 'old ones are no longer deleted'],
     ['auth.users', 'chief', 'this locks you out'],
     ['auth.rules', 'pub/paid', 'The rule public then applies: anyone may watch'],
   ]) {

@@ -1,6 +1,7 @@
 //! `/api/v1/recordings` and `/api/v1/streams/{stream}/-/record`.
 
-use std::cmp::Reverse;
+mod storages;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -25,6 +26,7 @@ pub(crate) fn add(recordings: Arc<Recordings>, api: &mut Api) {
     const RECORD: &str = "/api/v1/streams/{stream}/-/record";
     const PAUSE: &str = "/api/v1/streams/{stream}/-/record/pause";
     let mut api = api.with(recordings);
+    storages::add(&mut api);
     api.add(
         (Method::GET, "/api/v1/recordings"),
         "listRecordings",
@@ -93,9 +95,7 @@ type Stored = (StreamName, RecordingId, Arc<Archive>, String);
 async fn list(recordings: Arc<Recordings>, call: Call) -> Result<Json<RecordingList>, Problem> {
     let (limit, only) = (call.query(&LIMIT)?.unwrap_or(LIMIT_DEFAULT), call.query_stream(&STREAM)?);
     let locations = match &only {
-        Some(stream) => {
-            recordings.archives.rule(stream).and_then(|rule| rule.to).into_iter().collect()
-        }
+        Some(stream) => recordings.archives.locations_of(stream).into_iter().collect(),
         None => recordings.archives.locations(),
     };
     let (mut all, mut failures) = (Vec::new(), BTreeMap::new());
@@ -106,7 +106,9 @@ async fn list(recordings: Arc<Recordings>, call: Call) -> Result<Json<RecordingL
             Err(error) => drop(failures.insert(to, error)),
         }
     }
-    all.sort_by_key(|(_, id, ..)| Reverse(*id));
+    all.sort_by(|one, other| (other.1, &one.0).cmp(&(one.1, &other.0)));
+    // One that ran while `to` changed is in both storages.
+    all.dedup_by(|one, other| (&one.0, one.1) == (&other.0, other.1));
     let newest = all.iter().take(limit);
     let views: Vec<_> = newest.map(|one| describe(&recordings, one, call.is_operator())).collect();
     let described: Vec<_> = stream::iter(views).buffered(REQUESTS_MAX).collect().await;
@@ -140,8 +142,7 @@ async fn stored_in(
         Some(stream) => vec![stream],
         None => archive.streams().await?,
     };
-    streams
-        .retain(|stream| archives.rule(stream).is_some_and(|rule| rule.to.as_deref() == Some(to)));
+    streams.retain(|stream| archives.locations_of(stream).iter().any(|known| known == to));
     let of_stream = |stream: StreamName| async move {
         let ids = archive.recordings(&stream).await?.into_iter();
         Ok(ids.map(|id| (stream.clone(), id, Arc::clone(archive), to.to_owned())).collect())
@@ -154,7 +155,10 @@ async fn describe(
     &(ref stream, id, ref archive, _): &Stored,
     is_operator: bool,
 ) -> Result<Option<RecordingView>, StorageError> {
-    let Some(summary) = archive.summary(stream, id).await? else { return Ok(None) };
+    let combined = recordings.archives.combined(stream).ok().flatten();
+    let Some(summary) = combined.as_ref().unwrap_or(archive).summary(stream, id).await? else {
+        return Ok(None);
+    };
     let pass = recordings.context.access.operator_recording_pass(stream).filter(|_| is_operator);
     Ok(Some(RecordingView {
         stream: stream.to_string(),

@@ -2,13 +2,16 @@
 #![allow(clippy::disallowed_methods, reason = "driver: listings expire")]
 
 mod cache;
+mod earlier;
 mod selected;
 #[cfg(test)]
 mod tests;
 mod windows;
 
 use std::collections::HashMap;
+use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -44,6 +47,15 @@ type Listing = Arc<OnceCell<(Instant, Arc<Vec<IndexFile>>)>>;
 /// One bucket and prefix, or one folder.
 pub struct Archive {
     store: Arc<dyn ObjectStore>,
+    uploads: Arc<dyn ObjectStore>,
+    /// `None` for a bucket.
+    folder: Option<PathBuf>,
+    is_bucket: bool,
+    /// Whether it was seen to have a recording.
+    is_used: Arc<AtomicBool>,
+    /// The storages that its streams were recorded to before. Nothing is written or deleted there.
+    earlier: Vec<Arc<Archive>>,
+    known: earlier::Known,
     cache: Mutex<Cache>,
     listings: Mutex<HashMap<Path, Listing>>,
     /// When each damaged file was last logged.
@@ -68,16 +80,29 @@ impl Archive {
     /// # Errors
     /// A folder cannot be created, or an option is wrong.
     pub fn open(location: &str, options: &[(String, String)]) -> Result<Self, StorageError> {
-        storage::open(location, options).map(Self::in_store)
+        let folder = storage::folder(location).map(PathBuf::from);
+        let uploads = storage::open_for_uploads(location, options)?;
+        let archive = Self::in_store(storage::open(location, options)?);
+        Ok(Self { uploads, is_bucket: folder.is_none(), folder, ..archive })
     }
 
     pub(crate) fn in_store(store: Arc<dyn ObjectStore>) -> Self {
         Self {
+            uploads: Arc::clone(&store),
             store,
+            folder: None,
+            is_bucket: false,
+            is_used: Arc::default(),
+            earlier: Vec::new(),
+            known: earlier::Known::default(),
             cache: Mutex::default(),
             listings: Mutex::default(),
             reported: Mutex::default(),
         }
+    }
+
+    pub(crate) fn is_used(&self) -> bool {
+        self.is_used.load(Ordering::Relaxed)
     }
 
     /// Sets the memory for the index files that it keeps between requests.
@@ -93,7 +118,15 @@ impl Archive {
         file: &str,
         bytes: Bytes,
     ) -> Result<(), StorageError> {
-        self.store.put(&index::path(stream, recording, file), bytes.into()).await?;
+        // Made again, it would fill the disk below a share that is not mounted.
+        if let Some(folder) = &self.folder
+            && matches!(tokio::fs::try_exists(folder).await, Ok(false))
+        {
+            let problem = format!("the folder {} is gone: mount or create it", folder.display());
+            return Err(StorageError::Failed(problem));
+        }
+        self.uploads.put(&index::path(stream, recording, file), bytes.into()).await?;
+        self.is_used.store(true, Ordering::Relaxed);
         Ok(())
     }
 
@@ -112,7 +145,7 @@ impl Archive {
 
     pub(crate) async fn read(&self, path: &Path) -> Result<Bytes, StorageError> {
         match self.store.get(path).await {
-            Err(object_store::Error::NotFound { .. }) => Err(StorageError::NotFound),
+            Err(object_store::Error::NotFound { .. }) => self.read_earlier(path).await,
             found => Ok(found?.bytes().await?),
         }
     }
@@ -158,7 +191,10 @@ impl Archive {
         let folders = self.folders(Path::parse(format!("{stream}/-")).unwrap_or_default()).await?;
         let mut ids: Vec<_> =
             folders.iter().filter_map(|it| RecordingId::parse(it.filename()?)).collect();
+        self.is_used.fetch_or(!ids.is_empty(), Ordering::Relaxed);
+        ids.extend(self.earlier_recordings(stream).await);
         ids.sort();
+        ids.dedup();
         Ok(ids)
     }
 
@@ -194,7 +230,11 @@ impl Archive {
             });
             let mut files: Vec<_> = files.try_collect().await?;
             files.retain(|file| index::is_chunk(&file.location));
+            self.is_used.fetch_or(!files.is_empty(), Ordering::Relaxed);
+            let earlier = self.earlier_index_files(stream, recording, from, files.is_empty());
+            files.extend(earlier.await?);
             files.sort_by(|a, b| a.location.cmp(&b.location));
+            files.dedup_by(|a, b| a.location == b.location);
             Ok::<_, StorageError>((Instant::now(), Arc::new(files)))
         };
         Ok(Arc::clone(&listing.get_or_try_init(list).await?.1))

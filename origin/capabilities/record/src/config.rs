@@ -120,15 +120,14 @@ impl List for Record {
         let mut warnings = Vec::new();
         if !dropped.is_empty() {
             warnings.push(format!(
-                "streams: this entry no longer covers all of {}, so it no longer lists their \
-                 recordings. To keep those, add an entry for them with the same storage, and turn it off",
+                "streams: this entry no longer covers all of {}. Their recordings can still be played, \
+                 but its `keep` no longer deletes them",
                 dropped.join(", ")
             ));
         }
         if let Some(to) = old.to.as_ref().filter(|_| self.to != old.to) {
             warnings.push(format!(
-                "to: the recordings in {to} are no longer listed or played: move their files to the \
-                 new place, or change it back"
+                "to: the recordings in {to} can still be played, but `keep` no longer deletes them"
             ));
         }
         warnings
@@ -311,15 +310,15 @@ mod tests {
     }
 
     #[test]
-    fn a_change_that_hides_recordings_is_warned_of() {
+    fn a_change_that_ends_the_retention_of_recordings_is_warned_of() {
         let old = record("'cam/*', 'hall'", "s3://old");
         let warnings = |streams, to| record(streams, to).warnings_of_change(&old).join("\n");
         for streams in ["'hall', 'cam/*'", "'cam/**', 'hall', 'more'", "'**'"] {
             assert_eq!(warnings(streams, "s3://old"), "");
         }
         for streams in ["'cams/*', 'hall'", "'cam/gate', 'hall'"] {
-            assert!(warnings(streams, "s3://old").contains("all of cam/*, so"), "{streams}");
+            assert!(warnings(streams, "s3://old").contains("all of cam/*. Their"), "{streams}");
         }
-        assert!(warnings("'**'", "s3://new").starts_with("to: the recordings in s3://old are"));
+        assert!(warnings("'**'", "s3://new").starts_with("to: the recordings in s3://old can"));
     }
 }

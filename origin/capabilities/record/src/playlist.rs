@@ -28,6 +28,8 @@ const DISCONTINUITY_BYTES: u64 = 21;
 
 /// Players start three target durations before the end of a live playlist. One more is a margin.
 const HOLD_BACK_TARGETS: f64 = 4.0;
+/// Players expect news within one and a half target durations, and a bucket's index is not written sooner.
+const BUCKET_TARGET_SECONDS: f64 = 5.0;
 /// A start this far into a segment is within it on both tracks.
 const START_MARGIN_MICROS: i64 = 200_000;
 
@@ -129,7 +131,8 @@ impl Timeline {
     fn header(&self, slots: &[Slot], target: i64, is_complete: bool) -> Option<String> {
         let is_dvr = matches!(self.selection, Selection::Dvr(..));
         let first = &slots.first()?.leader.segment;
-        let target_seconds = seconds(target).round().max(1.0);
+        let least = if self.is_in_bucket { BUCKET_TARGET_SECONDS } else { 1.0 };
+        let target_seconds = seconds(target).round().max(least);
         let mut out = format!(
             "#EXTM3U\n#EXT-X-VERSION:9\n#EXT-X-TARGETDURATION:{target_seconds}\n{}",
             self.start_tag()

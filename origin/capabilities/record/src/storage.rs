@@ -71,6 +71,14 @@ pub(crate) fn folder(location: &str) -> Option<&Path> {
     }
 }
 
+/// Like [`open`], without the client's limit on a request's time, which a slow link would exceed.
+pub(crate) fn open_for_uploads(
+    location: &str,
+    options: &[(String, String)],
+) -> Result<Arc<dyn ObjectStore>, StorageError> {
+    open(location, &[&[("timeout".into(), "24h".into())], options].concat())
+}
+
 /// `options` override the provider's usual environment variables.
 pub(crate) fn open(
     location: &str,
@@ -81,9 +89,9 @@ pub(crate) fn open(
         let folder = location.trim_start_matches("file://");
         std::fs::create_dir_all(folder)
             .map_err(|error| StorageError::Failed(format!("cannot create {folder}: {error}")))?;
-        return Ok(Arc::new(
-            LocalFileSystem::new_with_prefix(folder)?.with_automatic_cleanup(true),
-        ));
+        // A segment is on the disk before an index lists it, and that before the spool forgets it.
+        let files = LocalFileSystem::new_with_prefix(folder)?.with_fsync(true);
+        return Ok(Arc::new(files.with_automatic_cleanup(true)));
     };
     let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
     // Uploads retry by themselves, and players must not wait for minutes.

@@ -95,6 +95,8 @@ pub struct Timeline {
     pub(crate) dates: Range<i64>,
     /// Those that it was read from.
     pub(crate) files: Vec<IndexFile>,
+    /// Then it grows in larger steps.
+    pub(crate) is_in_bucket: bool,
     /// The entries that its slots keep in memory, at most.
     entry_count: usize,
 }
@@ -123,7 +125,15 @@ impl Timeline {
         let more: BTreeSet<_> = all.filter(|track| *track > Track::AUDIO).collect();
         let more_audio = more.into_iter().map(|track| (track, sorted(chunks, track))).collect();
         let entry_count = chunks.iter().map(|entries| entries.len()).sum();
-        Self { slots, more_audio, selection, dates, files: Vec::new(), entry_count }
+        Self {
+            slots,
+            more_audio,
+            selection,
+            dates,
+            files: Vec::new(),
+            is_in_bucket: false,
+            entry_count,
+        }
     }
 
     /// The bytes that it takes.

@@ -2,7 +2,10 @@
 //! removed from the spool, so a crash at any point loses nothing.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
+mod pace;
+
 use std::io;
+use std::ops::Range;
 use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -10,9 +13,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
-use futures_util::future::try_join_all;
+use futures_util::future::join_all;
 use tokio::time::{Instant, sleep_until};
 
+use self::pace::Pace;
 use crate::INTERNAL_ERROR;
 use crate::archive::Archive;
 use crate::disk::{blocking, found, is_shortage};
@@ -23,12 +27,14 @@ use crate::segment_file::{self, Spooled};
 use crate::spool::{Destination, Spool};
 use crate::storage::{self, StorageError};
 
-/// Segments that are uploaded at once.
-const BATCH: usize = 8;
+/// A bucket bills each request. With segments of 2 s, this makes under 70 a minute.
+const LISTING_INTERVAL: Duration = Duration::from_millis(6_500);
 /// Google Cloud Storage and R2 refuse to write one object more often.
 const REWRITE_INTERVAL: Duration = Duration::from_secs(1);
 const RETRY_FIRST: Duration = REWRITE_INTERVAL;
 const RETRY_MAX: Duration = Duration::from_secs(15);
+const UNLISTED_MAX: usize = 32;
+const TOO_SLOW: &str = "the storage answers, but the link to it is so slow that an upload was given up; the next gets more time";
 /// After this many failed reads a file counts as damaged, so that those behind it are uploaded.
 const READ_ATTEMPTS: u32 = 5;
 /// Interval between questions to an observer that is not ready for a recording's end.
@@ -84,8 +90,12 @@ struct Uploader<'a> {
     writer: String,
     /// The index file that is being written, with its storage.
     open: Option<(Arc<Archive>, Index)>,
-    /// From when on a bucket takes that file again.
-    rewrite_at: Instant,
+    /// When that file was last written.
+    listed_at: Option<Instant>,
+    /// It outlasts failures, so that nothing is sent twice.
+    stored: Vec<Stored>,
+    stored_in: Option<Arc<Archive>>,
+    pace: Pace,
     /// The file whose last reads have failed, and how many.
     failed_reads: Option<(String, u32)>,
 }
@@ -94,6 +104,7 @@ struct Uploader<'a> {
 struct Target {
     archive: Arc<Archive>,
     is_bucket: bool,
+    patience: Duration,
     /// The storage's folder, if it is on the data folder's disk.
     shared_folder: Option<PathBuf>,
 }
@@ -107,7 +118,10 @@ pub(crate) async fn run(spool: &Arc<Spool>, queue: &Arc<Queue>) {
         queue,
         writer,
         open: None,
-        rewrite_at: Instant::now(),
+        listed_at: None,
+        stored: Vec::new(),
+        stored_in: None,
+        pace: Pace::new(),
         failed_reads: None,
     };
     let (stream, mut pause) = (&queue.destination.stream, RETRY_FIRST);
@@ -125,9 +139,7 @@ pub(crate) async fn run(spool: &Arc<Spool>, queue: &Arc<Queue>) {
             uploaded.unwrap_or_else(|_| Err(StorageError::Failed(INTERNAL_ERROR.into())));
         spool.measure();
         let Err(error) = uploaded else {
-            if queue.set_upload_problem(None).is_some() {
-                tracing::info!(%stream, "a recording's uploads work again");
-            }
+            uploader.tell_of_pace();
             pause = RETRY_FIRST;
             continue;
         };
@@ -168,24 +180,40 @@ fn disk_failed(error: io::Error) -> StorageError {
 }
 
 impl Uploader<'_> {
-    /// Stores segments until the index may be written, and then lists them in it.
+    /// Stores segments until the index is due, and then lists them in it.
     async fn upload(&mut self) -> Result<(), StorageError> {
-        let target = self.target().await?;
+        let mut target = self.target().await?;
         self.open.take_if(|(archive, _)| !Arc::ptr_eq(archive, &target.archive));
-        let mut stored = Vec::new();
-        loop {
-            let is_due = !target.is_bucket || Instant::now() >= self.rewrite_at;
-            let has_more = self.store_batch(&target, &mut stored).await?;
-            if is_due {
-                break;
-            } else if !has_more {
-                sleep_until(self.rewrite_at).await;
+        let before = self.stored_in.replace(Arc::clone(&target.archive));
+        if before.is_some_and(|before| !Arc::ptr_eq(&before, &target.archive)) {
+            self.stored.clear();
+        }
+        // After a failure, what is stored is listed first.
+        let mut is_due = !self.stored.is_empty() && self.listing_time(&target) <= Instant::now();
+        while !is_due {
+            target.patience = self.pace.patience;
+            is_due = self.listing_time(&target) <= Instant::now();
+            if self.store_batch(&target).await? {
+                self.tell_of_pace();
+                continue;
+            }
+            self.pace.caught_up();
+            tokio::select! {
+                () = sleep_until(self.listing_time(&target)) => {}
+                () = self.queue.changed.notified() => {}
             }
         }
+        let mut stored = std::mem::take(&mut self.stored);
         stored.sort_by_key(|stored| stored.segment.date);
         let listed = self.list(&target, &stored).await;
-        self.rewrite_at = Instant::now() + REWRITE_INTERVAL;
-        listed?;
+        self.listed_at = Some(Instant::now());
+        if let Err(error) = listed {
+            self.stored = stored;
+            return Err(self.explain(&target, error).await);
+        }
+        if self.queue.oldest(stored.len() + 1).len() <= stored.len() {
+            self.pace.caught_up();
+        }
         let queue = Arc::clone(self.queue);
         let removed = blocking(move || {
             for Stored { file, .. } in stored {
@@ -198,17 +226,45 @@ impl Uploader<'_> {
         removed.await.map_err(disk_failed)
     }
 
+    /// A recording's start and end are listed at once, and so is anything in a folder. Stored segments take
+    /// room in the spool until then, so a backlog is listed sooner too.
+    fn listing_time(&self, target: &Target) -> Instant {
+        let is_urgent = !self.queue.has_writer() || self.stored.len() >= UNLISTED_MAX;
+        let interval = if is_urgent { REWRITE_INTERVAL } else { LISTING_INTERVAL };
+        self.listed_at.filter(|_| target.is_bucket).map_or_else(Instant::now, |at| at + interval)
+    }
+
+    fn tell_of_pace(&self) {
+        let (stream, problem) = (&self.queue.destination.stream, self.pace.problem());
+        match (self.queue.set_upload_problem(problem.clone()), problem) {
+            (Some(_), None) => tracing::info!(%stream, "a recording's uploads work again"),
+            (None, Some(problem)) => tracing::warn!(%stream, problem, "a recording falls behind"),
+            _ => {}
+        }
+    }
+
+    /// After an upload that took too long, the next gets more time, and a small request finds the cause.
+    async fn explain(&mut self, target: &Target, error: StorageError) -> StorageError {
+        if !matches!(&error, StorageError::Failed(cause) if cause == TOO_SLOW) {
+            return error;
+        }
+        self.pace.timed_out();
+        target.archive.check(Some(&self.queue.destination.stream)).await.err().unwrap_or(error)
+    }
+
     async fn target(&self) -> Result<Target, StorageError> {
         let (spool, destination) = (Arc::clone(self.spool), &self.queue.destination);
         let archive = spool.observer.archive(destination)?;
         let location = spool.observer.location(destination);
+        let patience = self.pace.patience;
         let Some(folder) = storage::folder(&location).map(PathBuf::from) else {
-            return Ok(Target { archive, is_bucket: true, shared_folder: None });
+            return Ok(Target { archive, is_bucket: true, patience, shared_folder: None });
         };
         let shared_folder = blocking(move || Ok(spool.shares_disk(&folder)?.then_some(folder)));
         Ok(Target {
             archive,
             is_bucket: false,
+            patience,
             shared_folder: shared_folder.await.map_err(disk_failed)?,
         })
     }
@@ -243,16 +299,12 @@ impl Uploader<'_> {
         Ok(None)
     }
 
-    /// Adds to `stored`, and returns whether there was anything to add.
-    async fn store_batch(
-        &mut self,
-        target: &Target,
-        stored: &mut Vec<Stored>,
-    ) -> Result<bool, StorageError> {
+    /// Returns whether there was anything to store.
+    async fn store_batch(&mut self, target: &Target) -> Result<bool, StorageError> {
         // A batch is on a shared disk twice until it is indexed.
-        let count = if target.shared_folder.is_some() { 1 } else { BATCH };
-        let mut files = self.queue.oldest(stored.len() + count);
-        files.retain(|file| stored.iter().all(|stored| stored.file != *file));
+        let count = if target.shared_folder.is_some() { 1 } else { self.pace.batch };
+        let mut files = self.queue.oldest(self.stored.len() + count);
+        files.retain(|file| self.stored.iter().all(|stored| stored.file != *file));
         files.truncate(count);
         let (has_files, mut segments) = (!files.is_empty(), Vec::new());
         for file in files {
@@ -260,10 +312,21 @@ impl Uploader<'_> {
                 self.read(&file).await.map_err(disk_failed)?.map(|segment| (file, segment)),
             );
         }
+        match self.put_segments(target, segments).await {
+            Ok(()) => Ok(has_files),
+            Err(error) => Err(self.explain(target, error).await),
+        }
+    }
+
+    async fn put_segments(
+        &mut self,
+        target: &Target,
+        segments: Vec<(String, Spooled)>,
+    ) -> Result<(), StorageError> {
         let listed =
             self.open.iter().flat_map(|(_, index)| &index.chunk.tracks).map(|(format, _)| format);
         let mut inits: Vec<_> = listed
-            .chain(stored.iter().map(|stored| &stored.format))
+            .chain(self.stored.iter().map(|stored| &stored.format))
             .map(Format::init_file)
             .collect();
         for (_, Spooled { format, init, .. }) in &segments {
@@ -275,16 +338,22 @@ impl Uploader<'_> {
         let puts = segments.iter().map(|(_, Spooled { format, segment, media, .. })| {
             self.put(target, format.segment_file(segment), media.clone())
         });
-        try_join_all(puts).await?;
-        stored.extend(segments.into_iter().map(
-            |(file, Spooled { format, segment, media, .. })| Stored {
-                record: sample_file::record(&format, &segment, &media),
-                file,
-                format,
-                segment,
-            },
-        ));
-        Ok(has_files)
+        let began = Instant::now();
+        let results = join_all(puts).await;
+        let (mut bytes, mut dates) = (0, None::<Range<i64>>);
+        for ((file, Spooled { format, segment, media, .. }), put) in
+            segments.into_iter().zip(results)
+        {
+            put?;
+            bytes += media.len();
+            dates = Some(dates.map_or(segment.date, |dates| dates.start)..segment.end_date());
+            let record = sample_file::record(&format, &segment, &media);
+            self.stored.push(Stored { file, format, segment, record });
+        }
+        if let Some(dates) = dates {
+            self.pace.stored(began.elapsed(), bytes, dates);
+        }
+        Ok(())
     }
 
     async fn list(&mut self, target: &Target, stored: &[Stored]) -> Result<(), StorageError> {
@@ -334,7 +403,12 @@ impl Uploader<'_> {
     async fn put(&self, target: &Target, file: String, bytes: Bytes) -> Result<(), StorageError> {
         let Destination { stream, recording, .. } = &self.queue.destination;
         let Some(folder) = target.shared_folder.clone() else {
-            return target.archive.put(stream, *recording, &file, bytes).await;
+            let put = target.archive.put(stream, *recording, &file, bytes);
+            if !target.is_bucket {
+                return put.await;
+            }
+            let put = tokio::time::timeout(target.patience, put).await;
+            return put.unwrap_or_else(|_| Err(StorageError::Failed(TOO_SLOW.into())));
         };
         let _turn = self.spool.turn.lock().await;
         let (spool, size) = (Arc::clone(self.spool), bytes.len() as u64);

@@ -16,7 +16,7 @@ const EFFECTS = {
   push: 'The restream stops, also while its stream is live.',
   fallback: 'A fallback that is on ends, and its stream with it. Streams then end soon after their publisher leaves.',
   record:
-    'Recording stops. The files stay, but the recordings are no longer listed or played. To keep them, turn the entry off instead.',
+    'Recording stops. The recordings stay playable, and old ones are no longer deleted. To go on deleting them, turn the entry off instead.',
   renditions: 'Viewers get only what the publisher sends.',
   'play.rules': 'Players use the default settings.',
   'auth.users': 'This user can no longer sign in, publish or play.',

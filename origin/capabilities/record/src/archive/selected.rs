@@ -22,6 +22,7 @@ pub(crate) struct SelectedFiles {
     pub(super) files: Vec<IndexFile>,
     /// Whether what they list is kept for later requests.
     pub(super) is_cached: bool,
+    pub(super) is_in_bucket: bool,
 }
 
 /// What those files list.
@@ -57,7 +58,7 @@ impl Archive {
         files.sort_by_key(|file| file.date);
         // More than the cache holds would only push out what other viewers use.
         let is_cached = size_of_all(&files) <= self.cache.lock().bytes_max;
-        Ok(SelectedFiles { selection, dates, files, is_cached })
+        Ok(SelectedFiles { selection, dates, files, is_cached, is_in_bucket: self.is_bucket })
     }
 }
 
@@ -101,17 +102,18 @@ impl SelectedFiles {
 
 impl From<Timeline> for SelectedFiles {
     fn from(timeline: Timeline) -> Self {
-        let Timeline { selection, dates, files, .. } = timeline;
-        Self { selection, dates, files, is_cached: false }
+        let Timeline { selection, dates, files, is_in_bucket, .. } = timeline;
+        Self { selection, dates, files, is_cached: false, is_in_bucket }
     }
 }
 
 impl SelectedEntries {
     /// Sorts the entries, which for days of media is too slow for an async task.
     pub(crate) fn into_timeline(self) -> Timeline {
-        let SelectedFiles { selection, dates, files, .. } = self.selected;
+        let SelectedFiles { selection, dates, files, is_in_bucket, .. } = self.selected;
         let mut timeline = Timeline::new(&self.chunks, selection, dates);
         timeline.files = files;
+        timeline.is_in_bucket = is_in_bucket;
         timeline
     }
 }

@@ -1,28 +1,38 @@
-//! The storages in `[[record]]`, and their retention.
+//! The storages in `[[record]]`, and those that it named before.
 
 use headwater_config::Tree;
 use std::collections::{BTreeSet, HashMap};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::{Archive, Destination, Observer, StorageError};
+use crate::{Archive, Destination, Observer, StorageError, storage};
+use headwater_access::log_limit::LogLimit;
 use headwater_cluster::cluster::Cluster;
+use headwater_cluster::command::Role;
 use headwater_media::StreamName;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use super::STATES;
 use super::announcer::Announcer;
-use super::{Recordings, STATES, State};
+use super::storages::{Remembered, Storages};
 use crate::config::{Record, StorageOptions};
 
-/// Retention runs ten times within the shortest `keep`, within these bounds.
-const EXPIRY_INTERVALS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3_600));
+const REMEMBER_INTERVAL: Duration = Duration::from_secs(5);
+
+static FAILURES: LogLimit = LogLimit::new();
+
+/// The storages that a stream's recordings are read from, and the archive for all of them.
+type Combined = (Vec<Arc<Archive>>, Arc<Archive>);
 
 pub(crate) struct Archives {
     pub(super) config: watch::Receiver<Arc<Tree>>,
     cluster: Cluster,
     announcer: Arc<Announcer>,
     opened: Mutex<HashMap<String, (StorageOptions, Arc<Archive>)>>,
+    combined: Mutex<HashMap<Vec<String>, Combined>>,
+    pub(crate) storages: Storages,
 }
 
 impl Archives {
@@ -31,7 +41,9 @@ impl Archives {
         cluster: Cluster,
         announcer: Arc<Announcer>,
     ) -> Self {
-        Self { config, cluster, announcer, opened: Mutex::default() }
+        let (storages, opened, combined) =
+            (Storages::new(cluster.clone()), Mutex::default(), Mutex::default());
+        Self { config, cluster, announcer, opened, combined, storages }
     }
 
     fn tree(&self) -> Arc<Tree> {
@@ -50,6 +62,11 @@ impl Archives {
         {
             return self.open_for(rule.clone());
         }
+        let remembered = self.remembered();
+        let options = remembered.iter().find(|it| it.to == to).and_then(|it| it.options.clone());
+        if let Some(options) = options {
+            return self.open_for(Record { to: Some(to.into()), options, ..Record::default() });
+        }
         let known = self.opened.lock().get(to).map(|(_, archive)| Arc::clone(archive));
         known.ok_or_else(|| StorageError::Failed(format!("no [[record]] matches the stream or has to = {to:?} any more: add one, or stop the node and delete the recording in its spool folder")))
     }
@@ -67,71 +84,137 @@ impl Archives {
         Ok(archive)
     }
 
-    /// Where a stream's recordings are played from, if it has a rule. Fails while its state cannot be
+    /// Where a stream's recordings are played from, if it has a storage. Fails while its state cannot be
     /// read, since a recording that may still grow must not pass for complete.
     pub(crate) fn of(&self, stream: &StreamName) -> Result<Option<Arc<Archive>>, StorageError> {
         let state = STATES.get(&self.cluster.view().borrow(), stream);
         state.map_err(|error| StorageError::Failed(error.to_string()))?;
-        self.rule(stream)
-            .filter(|rule| rule.to.is_some())
-            .map(|rule| self.open_for(rule))
-            .transpose()
+        self.combined(stream)
     }
 
-    /// Whether a `[[record]]` of this node names the stream's storage.
+    /// The stream's present storage, and those that it had before, as one.
+    pub(crate) fn combined(
+        &self,
+        stream: &StreamName,
+    ) -> Result<Option<Arc<Archive>>, StorageError> {
+        let (locations, mut archives) = (self.locations_of(stream), Vec::new());
+        for (position, to) in locations.iter().enumerate() {
+            match self.open(to) {
+                Ok(archive) => archives.push(archive),
+                Err(error) if position == 0 => return Err(error),
+                // The list of recordings names it.
+                Err(_) => {}
+            }
+        }
+        let Some((first, earlier)) = archives.split_first().filter(|_| archives.len() > 1) else {
+            return Ok(archives.pop());
+        };
+        let mut combined = self.combined.lock();
+        let is_same = |known: &[Arc<Archive>]| {
+            known.iter().map(Arc::as_ptr).eq(archives.iter().map(Arc::as_ptr))
+        };
+        if let Some((_, archive)) = combined.get(&locations).filter(|(known, _)| is_same(known)) {
+            return Ok(Some(Arc::clone(archive)));
+        }
+        let archive = Arc::new(first.with_earlier(earlier.to_vec()));
+        combined.insert(locations, (archives, Arc::clone(&archive)));
+        Ok(Some(archive))
+    }
+
+    /// Whether this node knows a storage for the stream.
     pub(crate) fn is_served(&self, stream: &StreamName) -> bool {
-        self.rule(stream).is_some_and(|rule| rule.to.is_some())
+        !self.locations_of(stream).is_empty()
     }
 
     /// The number of storages that are in use.
     pub(crate) fn count(&self) -> usize {
-        self.opened.lock().len()
+        self.opened.lock().len() + self.combined.lock().len()
     }
 
-    /// The location of each storage, once.
-    pub(crate) fn locations(&self) -> BTreeSet<String> {
+    pub(crate) fn remembered(&self) -> Arc<Vec<Remembered>> {
+        self.storages.all(&self.tree())
+    }
+
+    /// The location of each storage that a section names.
+    pub(crate) fn present_locations(&self) -> BTreeSet<String> {
         self.tree().list::<Record>().iter().filter_map(|rule| rule.to.clone()).collect()
     }
 
-    /// Deletes what is older than `keep`. Every origin does, since a folder may be its own.
-    pub(super) async fn expire(&self, recordings: &Recordings) {
-        let mut config = self.config.clone();
-        while recordings.context.cluster.role() == headwater_cluster::command::Role::Origin {
-            let known = Arc::clone(&config.borrow_and_update());
-            let mut rules: Vec<&Record> = known.list().iter().collect();
-            rules.retain(|rule| !rule.keep.is_zero());
-            let locations: BTreeSet<_> =
-                rules.iter().filter_map(|rule| rule.to.as_deref()).collect();
-            for to in locations {
-                if let Err(error) = self.expire_in(to, recordings).await {
-                    tracing::warn!(to, %error, "cannot delete old recordings now");
-                }
-            }
-            let interval = rules.iter().map(|rule| rule.keep / 10).min().unwrap_or(Duration::MAX);
-            let (shortest, longest) = EXPIRY_INTERVALS;
-            tokio::time::sleep(shortest).await;
-            tokio::select! {
-                () = tokio::time::sleep(interval.clamp(shortest, longest) - shortest) => {}
-                _ = config.wait_for(|new| new.list::<Record>() != known.list::<Record>()) => {}
+    /// Also the remembered ones.
+    pub(crate) fn locations(&self) -> BTreeSet<String> {
+        let mut locations = self.present_locations();
+        let remembered = self.remembered();
+        locations.extend(remembered.iter().filter(|it| is_readable(it)).map(|it| it.to.clone()));
+        locations
+    }
+
+    /// Those that may have the stream's recordings, the present one first.
+    pub(crate) fn locations_of(&self, stream: &StreamName) -> Vec<String> {
+        let (present, remembered) = (self.rule(stream).and_then(|rule| rule.to), self.remembered());
+        let is_earlier = |it: &&Remembered| Some(&it.to) != present.as_ref() && it.covers(stream);
+        let earlier = remembered.iter().filter(is_earlier).filter(|it| is_readable(it));
+        present.iter().cloned().chain(earlier.map(|it| it.to.clone())).collect()
+    }
+
+    /// Has the cluster remember each storage that has recordings.
+    pub(super) async fn remember(&self) {
+        let (mut config, mut noted) = (self.config.clone(), Vec::new());
+        while self.cluster.role() == Role::Origin {
+            let tree = Arc::clone(&config.borrow_and_update());
+            self.remember_used(&tree, &mut noted).await;
+            let pause =
+                if tree.list::<Record>().is_empty() { Duration::MAX } else { REMEMBER_INTERVAL };
+            match tokio::time::timeout(pause, config.changed()).await {
+                // A section may go right after its first use.
+                Ok(Ok(())) => self.remember_used(&tree, &mut noted).await,
+                Ok(Err(_)) => return,
+                Err(_) => {}
             }
         }
     }
 
-    async fn expire_in(&self, to: &str, recordings: &Recordings) -> Result<(), StorageError> {
-        let (archive, now) = (self.open(to)?, recordings.context.clock.now());
-        for stream in archive.streams().await? {
-            let expires_here =
-                |rule: &Record| rule.to.as_deref() == Some(to) && !rule.keep.is_zero();
-            let Some(rule) = self.rule(&stream).filter(expires_here) else { continue };
-            let before = now.plus_micros(-i64::try_from(rule.keep.as_micros()).unwrap_or(i64::MAX));
-            // Any of its recordings may be the one that runs.
-            let Ok(state) = recordings.state(&stream) else { continue };
-            if archive.expire(&stream, before, state.and_then(State::running)).await? > 0 {
-                tracing::info!(%stream, before = before.to_rfc3339_millis(), "deleted old recordings");
+    /// Origins may have different credentials, so each writes those of a section once: `noted` has them.
+    async fn remember_used(&self, tree: &Tree, noted: &mut Vec<Record>) {
+        let (all, in_file) = (self.remembered(), tree.by_source::<Record>().0.len());
+        let by_location: HashMap<_, _> = all.iter().map(|known| (&known.to, known)).collect();
+        noted.retain(|rule| tree.list::<Record>().contains(rule));
+        for (position, rule) in tree.list::<Record>().iter().enumerate() {
+            let Some(to) = &rule.to else { continue };
+            let is_due = match by_location.get(to) {
+                Some(known) if !known.has(rule) => true,
+                Some(known) => {
+                    known.options.as_ref() != Some(&rule.options) && !noted.contains(rule)
+                }
+                None => self.is_used(to).await,
+            };
+            if !is_due {
+                continue;
+            }
+            match self.storages.remember(rule, position >= in_file).await {
+                Ok(()) => noted.push(rule.clone()),
+                Err(error) if error.is_temporary() => return,
+                Err(error) if FAILURES.may_log() => {
+                    tracing::warn!(to, %error, "cannot remember a storage: keep its [[record]] section");
+                }
+                Err(_) => {}
             }
         }
-        Ok(())
     }
+
+    /// A bucket is not asked, since a mistyped one must cost nothing.
+    async fn is_used(&self, to: &str) -> bool {
+        if self.opened.lock().get(to).is_some_and(|(_, archive)| archive.is_used()) {
+            return true;
+        }
+        let Some(folder) = storage::folder(to) else { return false };
+        let Ok(mut files) = tokio::fs::read_dir(folder).await else { return false };
+        files.next_entry().await.is_ok_and(|file| file.is_some())
+    }
+}
+
+/// A folder may have been moved, or be on another origin's disk.
+fn is_readable(storage: &Remembered) -> bool {
+    storage.options.is_some() && storage::folder(&storage.to).is_none_or(Path::is_dir)
 }
 
 impl Observer for Archives {

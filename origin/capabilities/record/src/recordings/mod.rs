@@ -5,6 +5,8 @@ mod archives;
 pub(crate) mod breaks;
 mod notices;
 pub(crate) mod owner;
+mod retention;
+mod storages;
 
 use crate::UploadStatus;
 use crate::config::Recording;
@@ -105,7 +107,7 @@ impl Recordings {
 
     pub(crate) async fn run(self: Arc<Self>) {
         let announce = self.announcer.run(|| self.uploads());
-        tokio::join!(owner::run(&self), self.archives.expire(&self), announce);
+        tokio::join!(owner::run(&self), retention::run(&self), self.archives.remember(), announce);
     }
 
     fn uploads(&self) -> Uploads {

@@ -1,5 +1,7 @@
 //! The spool and its uploads on a disk that fills and fails, in virtual time.
 
+mod links;
+
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 
 use bytes::Bytes;
@@ -139,9 +141,13 @@ impl Observer for Rig {
 
 impl Rig {
     fn new() -> Arc<Self> {
+        Self::with_archive(|folder| Archive::open(folder.to_str().unwrap(), &[]).unwrap())
+    }
+
+    fn with_archive(open: impl FnOnce(&Path) -> Archive) -> Arc<Self> {
         let name = format!("headwater-spool-{:016x}", getrandom::u64().unwrap());
         let folder = std::env::temp_dir().join(name);
-        let archive = Archive::open(folder.join("store").to_str().unwrap(), &[]).unwrap();
+        let archive = open(&folder.join("store"));
         let disk = TestDisk {
             folder,
             total: AtomicU64::new(1 << 40),

@@ -34,6 +34,8 @@ const NETWORK_CAUSES: [(&str, &str); 9] = [
     ("<html", NO_STORAGE),
     ("<HTML", NO_STORAGE),
 ];
+const PROXY_VARIABLES: [&str; 6] =
+    ["HTTPS_PROXY", "https_proxy", "HTTP_PROXY", "http_proxy", "ALL_PROXY", "all_proxy"];
 pub(crate) const NO_ANSWER: &str = "the storage does not answer";
 const NO_STORAGE: &str =
     "the endpoint answers with a web page: check its port, and any proxy before it";
@@ -61,7 +63,13 @@ pub(super) fn in_words(error: &object_store::Error) -> String {
         .map(ToString::to_string)
         .collect();
     if let Some((_, cause)) = NETWORK_CAUSES.iter().find(|(sign, _)| chain.contains(sign)) {
-        return (*cause).into();
+        let proxy = PROXY_VARIABLES.iter().find(|name| std::env::var_os(name).is_some());
+        return match proxy {
+            Some(name) => format!(
+                "{cause}. Its requests go through the proxy in {name}, unless NO_PROXY names it"
+            ),
+            None => (*cause).into(),
+        };
     }
     // A URL's query may have a signature.
     let words = text
