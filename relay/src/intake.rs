@@ -149,6 +149,8 @@ pub struct Intake {
     /// above it. At most as many as a broadcast may have tracks.
     removed: Vec<(TrackName, GroupSeq)>,
     ended_by: Option<SourceId>,
+    /// Whether the stream waits only because no parent delivers it.
+    is_cut_off: bool,
     owner_age: OwnerAge,
     turns: watch::Sender<u64>,
     /// The status that is reported to children.
@@ -180,6 +182,7 @@ impl Intake {
             floor: None,
             removed: Vec::new(),
             ended_by: None,
+            is_cut_off: false,
             owner_age: OwnerAge::default(),
             turns: watch::channel(0).0,
             path: watch::channel(StreamPath::default()).0,
@@ -218,6 +221,17 @@ impl Intake {
         let local = self.local_tracks.iter().find(|local| local.name == *track)?;
         let open = local.writer.as_ref()?.current()?;
         Some((open.seq(), open.len()))
+    }
+
+    /// A stream that is cut off may be dead, so it does not count as live.
+    pub(crate) fn set_cut_off(&mut self, is_cut_off: bool) {
+        let broadcast = self.broadcast.borrow().clone();
+        match (broadcast.state(), self.is_cut_off, is_cut_off) {
+            (BroadcastState::Live, _, true) => broadcast.set_state(BroadcastState::Waiting),
+            (BroadcastState::Waiting, true, false) => broadcast.set_state(BroadcastState::Live),
+            _ => return,
+        }
+        self.is_cut_off = is_cut_off;
     }
 
     /// Ends the stream and finishes all tracks.
@@ -315,6 +329,7 @@ impl Intake {
         self.update_renditions();
         self.take_list(entries, &trailer.labels);
         if state != BroadcastState::Ended {
+            self.is_cut_off = false;
             self.broadcast.borrow().set_state(state);
         }
         self.finish_complete();

@@ -49,6 +49,9 @@ struct PreparedParent {
 /// an owner takes milliseconds, or some seconds where a leader has to be elected.
 const UNCONFIRMED_MAX: Duration = Duration::from_secs(5);
 
+/// Without a parent for this long, which is more than a failover takes, the stream waits.
+const CUT_OFF_AFTER: Duration = Duration::from_secs(3);
+
 /// How long a better parent may take to deliver the stream before it is given up (2 s): it may have
 /// to ask its own parent first, and that one another.
 pub const SWITCH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -151,6 +154,7 @@ impl Entry {
         if self.must_choose || self.choose_at <= now {
             self.choose_parent(parents, last_source, now);
         }
+        self.note_cut_off(now);
         self.end_orphan(orphaned_after, now);
         let priority = self.holders.priority();
         let prepared = self.prepared.as_mut().map(|prepared| &mut prepared.parent);
@@ -307,6 +311,13 @@ impl Entry {
             metrics::counter!("headwater_relay_subscribes_total").increment(1);
             CurrentParent { hop, source, priority }
         })
+    }
+
+    fn note_cut_off(&mut self, now: Instant) {
+        let due = self.choice.starved_since().map(|since| since + CUT_OFF_AFTER);
+        self.choose_at =
+            due.filter(|due| now < *due).map_or(self.choose_at, |due| due.min(self.choose_at));
+        self.pulled.intake.lock().set_cut_off(due.is_some_and(|due| due <= now));
     }
 
     /// Ends the stream here when no parent has delivered it for as long as its window.

@@ -301,6 +301,26 @@ async fn a_stream_without_a_parent_ends_after_a_while_and_starts_again_with_one(
     assert_eq!(groups, 1, "what was shown before is not shown again");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stream_without_a_parent_is_not_called_live_until_it_has_one_again() {
+    let (origin, _here, mut video) = owner();
+    let (relay, leaf) =
+        (Relay::new(2, PullOptions::default()), Relay::new(3, PullOptions::default()));
+    relay.set_parents(&[hop(&origin, &relay).await]);
+    leaf.set_parents(&[relay.hop_of(&leaf).await]);
+    video.whole_group(1, 4);
+    let pulls = [relay.edge.pull("a"), leaf.edge.pull("a")];
+    let are = |state| pulls.iter().all(|pull| pull.broadcast().state() == state);
+    until("the stream's arrival", || are(BroadcastState::Live)).await;
+    relay.set_parents(&[]);
+    for hop in origin.ends() {
+        hop.close("cut off");
+    }
+    until("the wait", || are(BroadcastState::Waiting)).await;
+    relay.set_parents(&[hop(&origin, &relay).await]);
+    until("its return", || are(BroadcastState::Live)).await;
+}
+
 #[tokio::test]
 async fn the_last_nodes_priority_applies_on_every_hop() {
     let (origin, _here, mut video) = owner();
