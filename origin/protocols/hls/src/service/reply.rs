@@ -237,7 +237,8 @@ pub(super) fn without_body(reply: Reply) -> Reply {
 }
 
 /// A playlist response. `shared_seconds` is the shared-cache lifetime for a blocking request, whose
-/// URL is not requested again once players advance. Browser caches never reuse a playlist.
+/// URL is not requested again once players advance. Browser caches never reuse a playlist, which has no
+/// `max-age` then: one of 0 can keep CloudFront from collapsing requests.
 pub(super) fn playlist(text: Bytes, encoding: Encoding, shared_seconds: Option<u32>) -> Reply {
     let mut reply = Reply::plain(StatusCode::OK, Rope::from(text));
     let mpegurl = HeaderValue::from_static("application/vnd.apple.mpegurl");
@@ -246,9 +247,8 @@ pub(super) fn playlist(text: Bytes, encoding: Encoding, shared_seconds: Option<u
     if let Some(token) = encoding.token() {
         reply.push_header(CONTENT_ENCODING, HeaderValue::from_static(token));
     }
-    let cache = shared_seconds.and_then(|seconds| {
-        HeaderValue::from_str(&format!("public, max-age=0, s-maxage={seconds}")).ok()
-    });
+    let cache = shared_seconds
+        .and_then(|seconds| HeaderValue::from_str(&format!("public, s-maxage={seconds}")).ok());
     reply.push_header(CACHE_CONTROL, cache.unwrap_or(CACHE_LIVE));
     reply
 }

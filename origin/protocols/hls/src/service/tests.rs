@@ -186,7 +186,7 @@ async fn every_route_answers_with_its_type_and_its_cache_rule() {
         (
             "/hls/a/-/video/index.m3u8?_HLS_msn=3&_HLS_part=1",
             "application/vnd.apple.mpegurl",
-            "public, max-age=0, s-maxage=12",
+            "public, s-maxage=12",
         ),
         ("/hls/a/-/video/init-0.mp4", "video/mp4", "public, max-age=3600, immutable"),
         ("/hls/a/-/video/1.m4s", "video/mp4", "public, max-age=3600, immutable"),

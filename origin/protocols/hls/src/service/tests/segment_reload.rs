@@ -14,7 +14,7 @@ async fn a_reload_without_a_part_waits_for_the_complete_segment() {
     (0..6).for_each(|_| drop(video.frame()));
     let answer = waiting.await.unwrap();
     assert!(answer.text().contains("\n3.m4s\n"), "{}", answer.text());
-    assert_eq!(answer.header(CACHE_CONTROL), "public, max-age=0, s-maxage=12");
+    assert_eq!(answer.header(CACHE_CONTROL), "public, s-maxage=12");
     let whole = server.get("/hls/a/-/video/index.m3u8?_HLS_msn=2").await;
     assert_eq!(whole.status, 200, "a complete segment needs no wait");
 }
