@@ -22,6 +22,7 @@ const RELOADED: &[&str] = &[
     "cluster.join_secret",
     "cluster.relay_secret",
     "limits.client_",
+    "limits.memory_load",
     "limits.uplink_load",
     "limits.webrtc_load",
     "log.filter",
@@ -138,12 +139,19 @@ impl Reloader {
             sfu.limit_load(new.limits.webrtc_load);
         }
         self.app.sessions.set_client_share(new.limits.client_connection_share);
+        headwater_tls::forget_roots();
         crate::logging::set_filter(&config.values().log);
         for warning in new.warnings() {
             tracing::warn!("{warning}");
         }
         let reloaded = || RELOADED.iter().chain(SCHEMAS.iter().flat_map(|schema| schema.reloaded));
         let changed = self.app.config.tree().differences(new).into_iter();
-        Ok(changed.filter(|key| !reloaded().any(|start| key.starts_with(start))).collect())
+        let has_acme = |tree: &Tree| !tree.acme.domains.is_empty();
+        let follows_acme = has_acme(self.app.config.tree()) && has_acme(new);
+        let is_reloaded = |key: &String| {
+            reloaded().any(|start| key.starts_with(start))
+                || follows_acme && key.starts_with("http.tls.acme.")
+        };
+        Ok(changed.filter(|key| !is_reloaded(key)).collect())
     }
 }

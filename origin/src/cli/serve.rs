@@ -1,6 +1,7 @@
 //! `headwater serve`: runs a node and handles signals.
 
 use std::io::IsTerminal as _;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,6 +17,8 @@ use crate::{fd_limit, logging};
 
 /// Signals within this time of the first count as one.
 const SIGNAL_DEBOUNCE: Duration = Duration::from_millis(500);
+const EMPTY_FILE: &str = "the configuration file is empty, as after a failed write. To remove all its \
+    keys, users and sections, leave a comment in it";
 
 /// Runs a node, with the test stream if `demo` is set. SIGTERM or SIGINT drains it; a second signal
 /// exits immediately.
@@ -36,7 +39,11 @@ pub(super) fn serve(args: ServeArgs, demo: bool) -> anyhow::Result<()> {
             _ = signals.interrupt.recv() => return Ok(()),
         };
         let reloader = node.reloader();
-        reloader.load_with(move || args.config());
+        let began_empty = is_empty(args.config.as_deref());
+        reloader.load_with(move || {
+            anyhow::ensure!(began_empty || !is_empty(args.config.as_deref()), EMPTY_FILE);
+            args.config()
+        });
         let shutdown = CancellationToken::new();
         if demo {
             start_demo(&node, shutdown.clone());
@@ -136,10 +143,16 @@ fn demo_options(demo: &DemoSection) -> DemoOptions {
     }
 }
 
+fn is_empty(file: Option<&Path>) -> bool {
+    file.and_then(|file| std::fs::read(file).ok()).is_some_and(|text| text.trim_ascii().is_empty())
+}
+
 struct Signals {
     terminate: tokio::signal::unix::Signal,
     interrupt: tokio::signal::unix::Signal,
     hangup: tokio::signal::unix::Signal,
+    /// Log rotation sends these to other servers. Unhandled, they would kill the node.
+    _user_defined: [tokio::signal::unix::Signal; 2],
     /// With a terminal, SIGHUP means that it closed; without one, that a reload is requested.
     has_terminal: bool,
 }
@@ -151,6 +164,7 @@ impl Signals {
             terminate: on(SignalKind::terminate())?,
             interrupt: on(SignalKind::interrupt())?,
             hangup: on(SignalKind::hangup())?,
+            _user_defined: [on(SignalKind::user_defined1())?, on(SignalKind::user_defined2())?],
             has_terminal: std::io::stdin().is_terminal(),
         })
     }

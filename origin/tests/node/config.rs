@@ -56,3 +56,43 @@ async fn a_reload_reads_a_secret_again_and_keeps_the_old_one_if_it_cannot() {
         .await;
     assert!(!node.log().contains("hidden"));
 }
+
+#[tokio::test]
+async fn neither_log_rotations_signals_nor_an_emptied_file_end_anything() {
+    let user = "[[auth.users]]\nname = 'a'\npassword = 'a hidden password'\napi = true\n";
+    let node = Process::start(empty_folder("emptied"), &format!("{FREE_PORTS}{user}"), 1_024).await;
+    node.signal("USR1");
+    node.signal("USR2");
+    std::fs::write(node.folder.join("headwater.toml"), "\n").unwrap();
+    let refused = node.reload().await.json();
+    assert!(refused["detail"].as_str().unwrap().contains("file is empty"), "{refused}");
+    assert_eq!(node.call("GET", "/api/v1/node", "").await.json()["protected"], true);
+}
+
+#[tokio::test]
+async fn a_mistyped_query_parameter_is_named_and_the_answer_stays() {
+    let node = Process::start(empty_folder("mistyped"), FREE_PORTS, 1_024).await;
+    let answer = node.call("GET", "/api/v1/sessions?strem=cam&limit=1", "").await;
+    assert_eq!((answer.status, answer.json()["total"].as_u64()), (200, Some(0)));
+    assert!(answer.header("warning").contains("parameter strem; known here: stream, limit"));
+}
+
+#[tokio::test]
+async fn the_first_visitor_from_elsewhere_is_told_a_command_that_makes_an_admin() {
+    let node = Process::start(empty_folder("first-admin"), FREE_PORTS, 1_024).await;
+    let visit = async |login: &str| {
+        let login = format!("Basic {}", BASE64_STANDARD.encode(login));
+        let headers = [("X-Forwarded-For", "203.0.113.7"), ("Authorization", login.as_str())];
+        send(node.http, request("GET", "/api/v1/node", &headers, ""), false).await
+    };
+    let refusal = visit("nobody:nothing").await.json();
+    let command = refusal["detail"].as_str().unwrap().split('`').nth(1).unwrap();
+    let command = command.replace("headwater", env!("CARGO_BIN_EXE_headwater")) + " --data data";
+    let made =
+        std::process::Command::new("sh").args(["-c", &command]).current_dir(&node.folder).output();
+    assert_eq!(outcome(made.unwrap()).0, Some(0), "{command}");
+    until("the admin gets in", async || {
+        (visit("ops:choose a long one").await.status == 200).then_some(())
+    })
+    .await;
+}
