@@ -23,7 +23,7 @@ use self::schedule::{Retries, Schedule};
 use self::stock::Stock;
 pub use self::store::Store;
 use self::turn::Turn;
-use crate::certificates::{Certificates, unix_now};
+use crate::certificates::{Certificates, Stored, unix_now};
 use crate::client::HttpsClient;
 use crate::order::NotValidated;
 
@@ -71,6 +71,13 @@ impl Acme {
             [turn::all_challenges(&*shared), own.challenges].concat()
         };
         certificates.challenges.get_or_init(|| Box::new(pending));
+        let (shared, wanted) = (Arc::clone(&store), options.clone());
+        let stored: Stored = Box::new(move || {
+            let mut stock = Stock::default();
+            stock.follow(&*shared, &wanted);
+            stock.ranked(&wanted, unix_now())
+        });
+        certificates.stored.store(Some(Arc::new(stored)));
         let mut acme = Self {
             options,
             store,
@@ -117,6 +124,9 @@ impl Acme {
         self.stock.follow(&*self.store, &self.options);
         let ranked = self.stock.ranked(&self.options, self.now());
         self.certificates.present(ranked, &self.options.domains);
+        if !self.stock.is_empty() {
+            self.certificates.stored.store(None);
+        }
         let turn = self.store.get(&self.options.entry(turn::ENTRY));
         let failure =
             Turn::read(turn.as_ref()).map_or_else(|it| Some(it.to_string()), |it| it.failure);

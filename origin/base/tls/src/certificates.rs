@@ -86,6 +86,7 @@ pub(crate) fn unix_now() -> i64 {
 }
 
 type PendingChallenges = Box<dyn Fn() -> Vec<Challenge> + Send + Sync>;
+pub(crate) type Stored = Box<dyn Fn() -> Vec<Arc<Certificate>> + Send + Sync>;
 
 /// What listeners present.
 #[derive(Default)]
@@ -121,14 +122,16 @@ pub struct Certificates {
     /// Why the newest certificate could not be obtained.
     failure: ArcSwapOption<String>,
     pub(crate) challenges: OnceLock<PendingChallenges>,
+    /// Reads the cluster's, for a node that has just joined and has installed none yet.
+    pub(crate) stored: ArcSwapOption<Stored>,
 }
 
 impl Certificates {
     /// Without a certificate: handshakes fail until there is one.
     #[must_use]
     pub fn new(section: &'static str) -> Arc<Self> {
-        let (presented, failure, challenges) = Default::default();
-        Arc::new(Self { section, presented, failure, challenges })
+        let (presented, failure, challenges, stored) = Default::default();
+        Arc::new(Self { section, presented, failure, challenges, stored })
     }
 
     /// New handshakes get `certificate`; open connections continue.
@@ -213,6 +216,18 @@ impl Certificates {
         self.pending().find(|it| it.token == token).map(|it| it.key_authorization)
     }
 
+    pub(crate) fn key_for(&self, name: Option<&str>) -> Option<Arc<CertifiedKey>> {
+        let choose = |presented: &Presented| {
+            let named = name.and_then(|name| presented.for_name(name));
+            named.or(presented.certificates.first()).map(|it| Arc::clone(&it.key))
+        };
+        let from_store = || {
+            let certificates = self.stored.load().as_ref()?();
+            choose(&Presented { certificates, wanted: Vec::new() })
+        };
+        choose(&self.presented.load()).or_else(from_store)
+    }
+
     fn pending(&self) -> impl Iterator<Item = Challenge> {
         self.challenges.get().into_iter().flat_map(|pending| pending())
     }
@@ -221,9 +236,7 @@ impl Certificates {
 impl ResolvesServerCert for Certificates {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         if !hello.alpn().is_some_and(|mut ids| ids.any(|id| id == ACME_PROTOCOL)) {
-            let presented = self.presented.load();
-            let named = hello.server_name().and_then(|name| presented.for_name(name));
-            return named.or(presented.certificates.first()).map(|it| Arc::clone(&it.key));
+            return self.key_for(hello.server_name());
         }
         let challenge =
             self.pending().find(|it| Some(it.domain.as_str()) == hello.server_name())?;

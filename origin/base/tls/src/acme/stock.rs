@@ -48,6 +48,10 @@ impl Stock {
         }
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// The certificate for all of this node's names.
     pub(super) fn own(&self, options: &AcmeOptions) -> Option<Arc<Certificate>> {
         self.at(&options.entry(ENTRY))

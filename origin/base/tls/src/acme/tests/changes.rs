@@ -113,3 +113,13 @@ async fn the_account_that_an_older_release_has_stored_is_used() {
     pass(RENEWAL_SECONDS).await;
     assert_eq!((cluster.orders().len(), cluster.server.times_of("/account").len()), (2, 1));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_joins_has_the_certificate_as_soon_as_its_store_has() {
+    let cluster = Cluster::new();
+    let joiner = acme(&cluster.options, &cluster.shared, None);
+    assert!(joiner.certificates.key_for(Some(DOMAIN)).is_none());
+    let _origin = cluster.start_origin(1);
+    pass(ORDER_SECONDS).await;
+    assert!(joiner.certificates.key_for(Some(DOMAIN)).is_some());
+}
