@@ -130,6 +130,12 @@ impl List for Record {
                 "to: the recordings in {to} can still be played, but `keep` no longer deletes them"
             ));
         }
+        let endpoint = old.options.endpoint();
+        if self.to == old.to && self.options.endpoint() != endpoint {
+            warnings.push(format!(
+                "options: the recordings at {endpoint} can still be played, but `keep` no longer deletes them"
+            ));
+        }
         warnings
     }
 

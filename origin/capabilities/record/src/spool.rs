@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::capacity::{Admission, Capacity, Full, Usage};
-use crate::disk::{Disk, LocalDisk, blocking};
+use crate::disk::{Disk, LocalDisk, Space, blocking};
 use crate::index::{Format, RecordingId, Segment};
 use crate::queue::{Leftover, Queue};
 use crate::segment_file;
@@ -59,6 +59,8 @@ pub struct Spool {
     queues: Mutex<BTreeMap<String, Arc<Queue>>>,
     /// Held from a check of the free space until the write that it allows.
     pub(crate) turn: Arc<tokio::sync::Mutex<()>>,
+    /// Of uploads to the same disk that are under way. They take long to sync, so they do not keep the turn.
+    uploading_bytes: AtomicU64,
     /// Bytes in damaged files, and in folders that cannot be read.
     unusable_bytes: AtomicU64,
     /// The folders that the last scan could not read, and has logged.
@@ -69,6 +71,18 @@ pub struct Spool {
 pub struct SpoolWriter {
     spool: Arc<Spool>,
     queue: Arc<Queue>,
+}
+
+/// The space for an upload, until this is dropped.
+pub(crate) struct Reserved {
+    spool: Arc<Spool>,
+    bytes: u64,
+}
+
+impl Drop for Reserved {
+    fn drop(&mut self) {
+        self.spool.uploading_bytes.fetch_sub(self.bytes, Ordering::SeqCst);
+    }
 }
 
 impl Spool {
@@ -104,6 +118,7 @@ impl Spool {
             observer,
             queues: Mutex::default(),
             turn: Arc::default(),
+            uploading_bytes: AtomicU64::new(0),
             unusable_bytes: AtomicU64::new(0),
             unread: Mutex::default(),
         });
@@ -199,7 +214,7 @@ impl Spool {
             by_stream.into_iter().max_by_key(|(_, bytes)| *bytes).unwrap_or((stream, 0));
         let usage = Usage { total: self.measure(), own, largest };
         let (mut excess, cause) =
-            match self.capacity.admit(bytes, usage, self.disk.space(&self.root)?) {
+            match self.capacity.admit(bytes, usage, self.space_left(&self.root)?) {
                 Admission::Fits => return Ok(()),
                 Admission::Refuse(cause) => return Err(io::Error::other(cause)),
                 Admission::Evict { bytes, cause } => (bytes, cause),
@@ -226,14 +241,26 @@ impl Spool {
         Ok(self.disk.space(folder)?.device == data.device)
     }
 
-    /// Checks that `bytes` may be uploaded to a `folder` on the data folder's disk. Needs the turn.
-    pub(crate) fn check_upload(&self, folder: &Path, bytes: u64) -> io::Result<()> {
-        let space = self.disk.space(folder)?;
+    fn space_left(&self, path: &Path) -> io::Result<Space> {
+        let uploading = self.uploading_bytes.load(Ordering::SeqCst);
+        self.disk
+            .space(path)
+            .map(|space| Space { free: space.free.saturating_sub(uploading), ..space })
+    }
+
+    /// Sets `bytes` aside for an upload to a `folder` on the data folder's disk. Needs the turn.
+    pub(crate) fn reserve_upload(
+        self: Arc<Self>,
+        folder: &Path,
+        bytes: u64,
+    ) -> io::Result<Reserved> {
+        let space = self.space_left(folder)?;
         let is_move = self.disk.space(&self.root)?.device == space.device;
-        match self.capacity.admits_upload(bytes, space, is_move) {
-            true => Ok(()),
-            false => Err(io::Error::other(Full::Disk)),
+        if !self.capacity.admits_upload(bytes, space, is_move) {
+            return Err(io::Error::other(Full::Disk));
         }
+        self.uploading_bytes.fetch_add(bytes, Ordering::SeqCst);
+        Ok(Reserved { spool: self, bytes })
     }
 
     /// Counts a damaged file as lost, and keeps it for the operator if there is room.

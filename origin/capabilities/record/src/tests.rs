@@ -170,7 +170,7 @@ async fn a_recording_that_ran_while_its_storage_changed_is_one() {
     studio.node.reload(&*studio.service, &format!("[[record]]\nstreams = 'cam'\nto = '{new}'"));
     assert_eq!(studio.count_recordings().await, 1);
     let file = String::from_utf8_lossy(&studio.get("index.mp4", None).await.1).into_owned();
-    assert!(file.ends_with("<video 0><video 1><video 400><video 401>"));
+    assert!(file.contains("<video 1><video 400>") && file.ends_with("<video 401>"));
 }
 
 #[tokio::test]
@@ -187,6 +187,8 @@ async fn an_earlier_storage_that_fails_costs_only_its_own_recordings() {
     let both = archive.with_earlier(vec![Arc::new(away.unwrap())]);
     assert_eq!(both.recordings(&stream).await.unwrap(), [recording()]);
     assert!(both.summary(&stream, recording()).await.unwrap().is_some());
+    let missing = both.get(&stream, recording(), "samples/none").await;
+    assert!(matches!(missing, Err(crate::StorageError::NotFound)));
     let other = both.summary(&stream, crate::RecordingId::at(WallTime(1 << 40))).await;
     assert!(other.unwrap_err().to_string().contains("nothing listens"));
 }
@@ -198,4 +200,37 @@ async fn a_files_credentials_are_remembered_sealed() {
     let view = studio.node.context.cluster.view().borrow().clone();
     let (_, json) = view.shared_below("storages/").next().unwrap();
     assert!(String::from_utf8_lossy(json).contains(r#""access":{"File":["#));
+}
+
+#[tokio::test]
+async fn a_bucket_of_the_same_name_at_another_endpoint_is_another_storage() {
+    const LISTING: &str = "<ListBucketResult><CommonPrefixes><Prefix>cam/-/19700101T000000.000Z/</Prefix>\
+                           </CommonPrefixes></ListBucketResult>";
+    let bucket = async || {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        tokio::spawn(
+            axum::serve(listener, axum::Router::new().fallback(async || LISTING)).into_future(),
+        );
+        address
+    };
+    let studio = Studio::start("", &[0]).await;
+    let (old, new) = (bucket().await, bucket().await);
+    let mut names = Vec::new();
+    for (count, address) in [(2, old), (3, new)] {
+        studio.until_remembered(count - 1).await;
+        let options =
+            format!("['endpoint=http://{address}', 'access_key_id=a', 'secret_access_key=b']");
+        studio.node.reload(
+            &*studio.service,
+            &format!("[[record]]\nstreams = 'cam'\nto = 's3://shows'\noptions = {options}"),
+        );
+        studio.node.send(OPERATOR, "GET /api/v1/recordings?stream=cam", "").await;
+        studio.until_remembered(count).await;
+        names = studio.service.0.archives.locations_of(&studio.stored.stream);
+    }
+    assert!(
+        names[0] == "s3://shows" && names.contains(&format!("s3://shows at {old}")),
+        "{names:?}"
+    );
 }

@@ -410,10 +410,11 @@ impl Uploader<'_> {
             let put = tokio::time::timeout(target.patience, put).await;
             return put.unwrap_or_else(|_| Err(StorageError::Failed(TOO_SLOW.into())));
         };
-        let _turn = self.spool.turn.lock().await;
+        let turn = self.spool.turn.lock().await;
         let (spool, size) = (Arc::clone(self.spool), bytes.len() as u64);
-        let checked = blocking(move || spool.check_upload(&folder, size)).await;
-        checked.map_err(|error| StorageError::Failed(error.to_string()))?;
+        let reserved = blocking(move || spool.reserve_upload(&folder, size)).await;
+        let _reserved = reserved.map_err(|error| StorageError::Failed(error.to_string()))?;
+        drop(turn);
         target.archive.put(stream, *recording, &file, bytes).await
     }
 }

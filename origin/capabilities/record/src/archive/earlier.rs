@@ -25,6 +25,11 @@ type Listed = Result<Vec<RecordingId>, StorageError>;
 #[derive(Default)]
 pub(super) struct Known(Mutex<HashMap<StreamName, (Instant, Listed)>>);
 
+fn recording_of(path: &Path) -> Option<(StreamName, RecordingId)> {
+    let (stream, rest) = path.as_ref().split_once("/-/")?;
+    Some((StreamName::parse(stream).ok()?, RecordingId::parse(rest.split('/').next()?)?))
+}
+
 impl Archive {
     /// The same storage, for reading it together with `earlier` ones.
     pub(crate) fn with_earlier(&self, earlier: Vec<Arc<Self>>) -> Self {
@@ -38,7 +43,16 @@ impl Archive {
     ) -> BoxFuture<'a, Result<Bytes, StorageError>> {
         let read = async move {
             let mut failure = StorageError::NotFound;
+            let Some((stream, recording)) = recording_of(path) else { return Err(failure) };
             for archive in &self.earlier {
+                // One that fails costs nothing that is missing anyway, such as the newest sample tables.
+                if !archive
+                    .known_recordings(&stream)
+                    .await
+                    .is_ok_and(|ids| ids.contains(&recording))
+                {
+                    continue;
+                }
                 match archive.read(path).await {
                     Ok(bytes) => return Ok(bytes),
                     Err(StorageError::NotFound) => {}

@@ -63,9 +63,9 @@ impl Archives {
             return self.open_for(rule.clone());
         }
         let remembered = self.remembered();
-        let options = remembered.iter().find(|it| it.to == to).and_then(|it| it.options.clone());
-        if let Some(options) = options {
-            return self.open_for(Record { to: Some(to.into()), options, ..Record::default() });
+        let storage = remembered.iter().find(|it| it.to == to);
+        if let Some(Remembered { location, options: Some(options), .. }) = storage {
+            return self.open_as(to.into(), location, options.clone());
         }
         let known = self.opened.lock().get(to).map(|(_, archive)| Arc::clone(archive));
         known.ok_or_else(|| StorageError::Failed(format!("no [[record]] matches the stream or has to = {to:?} any more: add one, or stop the node and delete the recording in its spool folder")))
@@ -75,11 +75,21 @@ impl Archives {
         &self,
         Record { to, options, .. }: Record,
     ) -> Result<Arc<Archive>, StorageError> {
-        let (to, mut opened) = (to.unwrap_or_default(), self.opened.lock());
+        let to = to.unwrap_or_default();
+        self.open_as(to.clone(), &to, options)
+    }
+
+    fn open_as(
+        &self,
+        to: String,
+        location: &str,
+        options: StorageOptions,
+    ) -> Result<Arc<Archive>, StorageError> {
+        let mut opened = self.opened.lock();
         if let Some((_, archive)) = opened.get(&to).filter(|(known, _)| *known == options) {
             return Ok(Arc::clone(archive));
         }
-        let archive = Arc::new(Archive::open(&to, &options.0)?);
+        let archive = Arc::new(Archive::open(location, &options.0)?);
         opened.insert(to, (options, Arc::clone(&archive)));
         Ok(archive)
     }
@@ -180,14 +190,25 @@ impl Archives {
         noted.retain(|rule| tree.list::<Record>().contains(rule));
         for (position, rule) in tree.list::<Record>().iter().enumerate() {
             let Some(to) = &rule.to else { continue };
+            let known = by_location.get(to).filter(|_| !noted.contains(rule));
+            let endpoint =
+                known.and_then(|known| Some((known, known.options.as_ref()?.endpoint())));
+            if let Some((known, old)) = endpoint.filter(|(_, old)| *old != rule.options.endpoint())
+            {
+                if let Err(error) = self.storages.set_apart(known, &old).await {
+                    tracing::debug!(to, %error, "cannot remember a storage's old endpoint yet");
+                }
+                continue;
+            }
             let is_due = match by_location.get(to) {
                 Some(known) if !known.has(rule) => true,
                 Some(known) => {
                     known.options.as_ref() != Some(&rule.options) && !noted.contains(rule)
                 }
-                None => self.is_used(to).await,
+                None => self.is_used(to, &rule.options).await,
             };
             if !is_due {
+                noted.extend(known.map(|_| rule.clone()));
                 continue;
             }
             match self.storages.remember(rule, position >= in_file).await {
@@ -202,8 +223,13 @@ impl Archives {
     }
 
     /// A bucket is not asked, since a mistyped one must cost nothing.
-    async fn is_used(&self, to: &str) -> bool {
-        if self.opened.lock().get(to).is_some_and(|(_, archive)| archive.is_used()) {
+    async fn is_used(&self, to: &str, options: &StorageOptions) -> bool {
+        if self
+            .opened
+            .lock()
+            .get(to)
+            .is_some_and(|(known, archive)| known == options && archive.is_used())
+        {
             return true;
         }
         let Some(folder) = storage::folder(to) else { return false };

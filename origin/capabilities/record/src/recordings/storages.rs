@@ -26,6 +26,9 @@ type Options = Vec<(String, String)>;
 #[derive(Clone, Serialize, Deserialize)]
 struct Entry {
     to: String,
+    /// Its name, since `to` leads to another endpoint now.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    label: Option<String>,
     /// All that were ever recorded there.
     streams: Vec<StreamGlob>,
     access: Access,
@@ -42,7 +45,10 @@ enum Access {
 /// A storage that this node may read.
 pub(crate) struct Remembered {
     pub(crate) id: StreamName,
+    /// Its `to`, with the endpoint if a section has the same `to` at another one.
     pub(crate) to: String,
+    /// Its `to` alone.
+    pub(super) location: String,
     pub(crate) streams: Vec<StreamGlob>,
     /// `None` if this node may not use it.
     pub(crate) options: Option<StorageOptions>,
@@ -81,6 +87,24 @@ fn id_of(to: &str) -> Option<StreamName> {
     StreamName::parse(&id).ok()
 }
 
+impl StorageOptions {
+    /// Where a bucket's name is looked up, in words without credentials.
+    pub(crate) fn endpoint(&self) -> String {
+        let is_place = |name: &str| name.contains("endpoint") || name.ends_with("account_name");
+        let place = self.0.iter().find(|(name, _)| is_place(name)).map(|(_, value)| value.as_str());
+        let place = place.unwrap_or("its provider").split('?').next().unwrap_or_default();
+        place
+            .rsplit(['@'])
+            .next()
+            .unwrap_or_default()
+            .rsplit("://")
+            .next()
+            .unwrap_or_default()
+            .trim_end_matches('/')
+            .into()
+    }
+}
+
 impl Storages {
     pub(super) fn new(cluster: Cluster) -> Self {
         Self { cluster, read: Mutex::default() }
@@ -100,7 +124,7 @@ impl Storages {
     }
 
     fn read(&self, view: &View, config: &Tree) -> Vec<Remembered> {
-        let open = |(id, Entry { to, streams, access }): (StreamName, Entry)| {
+        let open = |(id, Entry { to, label, streams, access }): (StreamName, Entry)| {
             let options = match access {
                 Access::Stored(options) => {
                     let (to, options) = (Some(to.clone()), StorageOptions(options));
@@ -112,7 +136,13 @@ impl Storages {
                     json.and_then(|json| serde_json::from_slice(&json).ok()).map(StorageOptions)
                 }
             };
-            Remembered { id, to, streams, options }
+            Remembered {
+                id,
+                to: label.unwrap_or_else(|| to.clone()),
+                location: to,
+                streams,
+                options,
+            }
         };
         ENTRIES.readable(view).into_iter().map(open).collect()
     }
@@ -130,9 +160,24 @@ impl Storages {
             let mut streams = entry.take().map(|entry| entry.streams).unwrap_or_default();
             streams.retain(|pattern| !rule.streams.contains(pattern));
             streams.extend(rule.streams.iter().cloned());
-            *entry = Some(Entry { to: to.clone(), streams, access: access.clone() });
+            *entry = Some(Entry { to: to.clone(), label: None, streams, access: access.clone() });
         };
         ENTRIES.change(&self.cluster, &id, add).await
+    }
+
+    /// Keeps a storage under a name of its own, because its `to` now leads elsewhere.
+    pub(super) async fn set_apart(
+        &self,
+        storage: &Remembered,
+        endpoint: &str,
+    ) -> Result<(), ChangeError> {
+        let label = format!("{} at {endpoint}", storage.to);
+        let entry = ENTRIES.get(&self.cluster.view().borrow(), &storage.id)?;
+        if let (Some(id), Some(entry)) = (id_of(&label), entry) {
+            let labelled = Entry { label: Some(label), ..entry };
+            ENTRIES.change(&self.cluster, &id, |entry| *entry = Some(labelled.clone())).await?;
+        }
+        self.forget(&storage.id).await.map(drop)
     }
 
     /// Returns whether it was remembered.

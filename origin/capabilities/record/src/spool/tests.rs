@@ -11,7 +11,7 @@ use rustix::io::Errno;
 
 use super::*;
 use crate::archive::Archive;
-use crate::disk::{Listed, Space};
+use crate::disk::Listed;
 use crate::index::{Chunk, TrackKind};
 use crate::recordings::owner::outlive_panic;
 use crate::storage::StorageError;

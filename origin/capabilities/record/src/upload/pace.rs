@@ -58,8 +58,8 @@ impl Pace {
 
     pub(super) fn problem(&self) -> Option<String> {
         Some(format!(
-            "the link to the storage carries {:.0} kb/s of this stream, which is less than its bitrate: \
-             segments wait in the spool",
+            "the storage, or the link to it, takes {:.0} kb/s of this stream, which is less than its \
+             bitrate: segments wait in the spool",
             self.slow_rate? / 1_000.0
         ))
     }
