@@ -14,6 +14,7 @@ mod metric_help;
 pub mod metrics;
 pub mod own_changes;
 pub mod problems;
+pub mod restarts;
 pub mod shared_map;
 pub mod stream_rules;
 #[cfg(feature = "testing")]

@@ -7,7 +7,7 @@ use axum::Router;
 use axum::routing::{get as on_get, post};
 use base64::Engine as _;
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD};
-use headwater_tests::cluster::member::until;
+use headwater_tests::cluster::member::{Member, until};
 use http::{HeaderMap, StatusCode};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -154,4 +154,47 @@ async fn events_arrive_signed_and_in_order_beside_a_receiver_that_hangs() {
         "the refused event is repeated"
     );
     support::assert_hidden(node, &["hook-secret"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_show_goes_on_through_its_origins_restart_and_ends_if_its_publisher_stays_away() {
+    let events = Arc::new(Mutex::new(Vec::<String>::new()));
+    let received = Arc::clone(&events);
+    let take = async move |body: String| {
+        let event: Value = serde_json::from_str(&body).unwrap();
+        received.lock().push(format!("{} {}", event["event"], event["stream"]).replace('"', ""));
+    };
+    let url = serve(Router::new().fallback(take)).await;
+    let (mut nodes, key) = (support::nodes("restart"), Key::eddsa());
+    let config = format!(
+        "[[webhooks]]\nurl = '{url}'\nevents = ['stream.started', 'stream.ended', 'recording.finished']\n\
+         [[record]]\nstreams = '{STREAM}'\nto = '{}/recordings'\n{}",
+        nodes.folder().display(),
+        key.config
+    );
+    support::start(&mut nodes, &config).await;
+    let node = &mut nodes.members[0];
+    let has = async |event: &str| events.lock().iter().any(|known| known == event);
+    let (clip, _encoder) = support::publish(node, &key).await;
+    let leaver =
+        node.rtmp_url(&format!("leaver?token={}", key.sign(json!({ "publish": ["leaver"] }))));
+    let _leaver = clip.publish(&leaver).unwrap();
+    let recording = async |node: &Member| {
+        json_of(&get(node, &format!("/api/v1/streams/{STREAM}")).await)["recording"]["id"].clone()
+    };
+    until("both have started", || async {
+        events.lock().len() == 2 && recording(node).await.is_string()
+    })
+    .await
+    .unwrap();
+    let before = recording(node).await;
+    node.kill().await.unwrap();
+    node.restart().await.unwrap();
+    let _again = support::publish(node, &key).await;
+    until("the other show ends", || has("stream.ended leaver")).await.unwrap();
+    assert!(
+        !has(&format!("stream.ended {STREAM}")).await
+            && !has(&format!("recording.finished {STREAM}")).await
+    );
+    assert_eq!(recording(node).await, before);
 }

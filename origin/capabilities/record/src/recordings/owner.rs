@@ -20,6 +20,7 @@ use super::{Recordings, STATES, State};
 use crate::config::{Record, Recording};
 use crate::recorder::backlog::Backlog;
 use crate::recorder::record_through;
+use headwater_context::restarts::Waits;
 use headwater_context::shared_map::ChangeError;
 
 /// The packager follows a new stream a moment later, and a change may have found no quorum.
@@ -64,13 +65,26 @@ pub(super) async fn run(recordings: &Recordings) {
     let (mut views, mut config) = (context.cluster.changes(), recordings.archives.config.clone());
     // Streams whose last seconds were not to be recorded, or are in an earlier recording.
     let mut interrupted = BTreeSet::new();
-    let mut gates = Gates::default();
+    let (mut gates, mut waits) = (Gates::default(), Waits::default());
     loop {
         let view = views.borrow_and_update().clone();
         gates.follow(&view, &context.config().section::<Recording>(), context.clock.now());
-        let (states, mut must_retry) = (STATES.readable(&view), false);
+        let states = STATES.readable(&view);
         let is_ended = |stream: &&StreamName| owner(&view, stream).is_none();
-        for stream in states.keys().filter(|_| context.cluster.is_leader()).filter(is_ended) {
+        let mut ended = states
+            .keys()
+            .filter(|_| context.cluster.is_leader())
+            .filter(is_ended)
+            .cloned()
+            .collect();
+        waits.keep_due(
+            &mut ended,
+            &view,
+            context.clock.now(),
+            context.startup.ingest.reconnect_window,
+        );
+        let mut must_retry = !waits.is_empty();
+        for stream in &ended {
             let removed = STATES.change(&context.cluster, stream, |state| *state = None).await;
             must_retry |= removed.map_err(Unstored::from).is_err();
         }

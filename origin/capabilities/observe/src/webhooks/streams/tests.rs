@@ -4,7 +4,7 @@ use std::time::Duration;
 use headwater_cluster::command::Command;
 use headwater_context::Capability as _;
 use headwater_live::fallback::FallbackSession;
-use headwater_media::{Epoch, StreamName};
+use headwater_media::{Epoch, SessionId, StreamName};
 
 use super::outbox::{OUTBOXES, Outbox};
 use crate::tests::service::{Service, broken_service};
@@ -97,8 +97,8 @@ async fn a_receiver_that_was_away_gets_all_in_order_and_has_delayed_no_other() {
     let with = |other: &str| webhook(&steady.url) + &webhook(other);
     let (away, back) = (with(&broken_service().await), with(&returned.url));
     let observed = Observed::serving(&away).await;
-    for _ in 0..2 {
-        let epoch = observed.claim("cam").await;
+    for session in [1, 2] {
+        let epoch = observed.claim_as("cam", SessionId::from_random([session; 16])).await;
         assert_eq!(next(&mut steady).await, "stream.started cam");
         abandon(&observed, "cam", epoch).await;
         assert_eq!(next(&mut steady).await, "stream.ended cam");

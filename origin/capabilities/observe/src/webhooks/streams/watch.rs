@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use headwater_cluster::state::StreamRecord;
 use headwater_cluster::view::View;
+use headwater_context::restarts::{Waits, is_left_by_restart};
 use headwater_live::fallback::is_fallback;
 use headwater_media::{StreamName, WallTime};
 
@@ -23,6 +24,8 @@ impl StreamEvents {
     pub(super) async fn watch(&self) {
         let (mut views, clock) = (self.cluster.changes(), self.webhooks.clock);
         let mut before = (views.borrow_and_update().clone(), clock.now());
+        self.note_starts(None, &before);
+        let mut waits = Waits::default();
         let mut checks = tokio::time::interval(CHECK_INTERVAL);
         checks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
@@ -39,10 +42,10 @@ impl StreamEvents {
             let now = (views.borrow_and_update().clone(), clock.now());
             if !self.webhooks.receivers.load().is_empty() {
                 self.note_ends(&before, &now);
-                self.note_starts(&before, &now);
+                self.note_starts(Some(&before), &now);
             }
             if is_check_due && self.unwritten.lock().is_empty() {
-                self.note_unseen_ends(&now);
+                self.note_unseen_ends(&now, &mut waits);
             }
             before = now;
         }
@@ -71,30 +74,41 @@ impl StreamEvents {
             let has_ended = reports && self.is_on(before, name) && !self.is_on(now, name);
             if has_ended && self.has_receivers(name) {
                 let had_outbox = matches!(OUTBOXES.get(&before.0, name), Ok(Some(_)));
-                self.note(name, if had_outbox { Change::end_if_on } else { Change::end });
+                let may_return =
+                    now.0.stream(name).is_some_and(|it| is_left_by_restart(&now.0, it));
+                if !had_outbox {
+                    self.note(name, Change::end);
+                } else if !may_return {
+                    self.note(name, Change::end_if_on);
+                }
             }
         }
     }
 
     /// Also for a stream that comes from another origin, which may have died before it noted the start.
-    fn note_starts(&self, before: &Moment, now: &Moment) {
+    fn note_starts(&self, before: Option<&Moment>, now: &Moment) {
         for (name, record) in now.0.owned_streams() {
             if !self.is_own(record) || is_fallback(record.session) {
                 continue;
             }
-            let was_own = before.0.stream(name).is_some_and(|record| self.is_own(record));
-            if !(was_own && self.is_on(before, name)) && self.has_receivers(name) {
+            let was_on_here = |before: &Moment| {
+                before.0.stream(name).is_some_and(|it| self.is_own(it)) && self.is_on(before, name)
+            };
+            if !before.is_some_and(was_on_here) && self.has_receivers(name) {
                 self.note(name, Change::start);
             }
         }
     }
 
-    fn note_unseen_ends(&self, now: &Moment) {
-        for (name, outbox) in OUTBOXES.readable(&now.0) {
-            if outbox.is_on && !self.is_on(now, &name) && self.is_in_charge(&now.0, &name, &outbox)
-            {
-                self.note(&name, Change::end_if_on);
-            }
+    fn note_unseen_ends(&self, now: &Moment, waits: &mut Waits) {
+        let mut outboxes = OUTBOXES.readable(&now.0);
+        outboxes.retain(|name, outbox| {
+            outbox.is_on && !self.is_on(now, name) && self.is_in_charge(&now.0, name, outbox)
+        });
+        let mut ended = outboxes.into_keys().collect();
+        waits.keep_due(&mut ended, &now.0, now.1, self.webhooks.reconnect_window);
+        for name in ended {
+            self.note(&name, Change::end_if_on);
         }
     }
 }
