@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
+use std::sync::atomic::AtomicBool;
 
 use headwater_access::Secret;
 use headwater_config::When;
@@ -119,6 +120,7 @@ pub(super) struct Connection {
     pub(super) demand: Notify,
     /// Ends a source that another origin takes over.
     pub(super) moved: Notify,
+    pub(super) has_let_go: AtomicBool,
     /// The last session at another origin that this one has tried to take over.
     pub(super) tried: Mutex<Option<SessionId>>,
 }
@@ -132,6 +134,7 @@ impl Connection {
             usage: Mutex::default(),
             demand: Notify::new(),
             moved: Notify::new(),
+            has_let_go: AtomicBool::new(false),
             tried: Mutex::default(),
         }
     }

@@ -6,6 +6,7 @@ use headwater_context::calls::CallKind;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use futures_util::future::{OptionFuture, join_all};
@@ -45,6 +46,11 @@ impl Sources {
                 || self.watched.lock().get(stream).is_some_and(|at| at.elapsed() < LINGER)
         };
         let (mut since, mut views) = (Instant::now(), self.context.cluster.changes());
+        let (began, has_let_go) = (since, connection.has_let_go.swap(false, Ordering::Relaxed));
+        let turn = |rank| match has_let_go && began.elapsed() < TURN {
+            true => spread::TAKE_AGAIN_AFTER,
+            false => TURN * rank,
+        };
         let (mut misplaced_since, mut is_moving) = (None, false);
         loop {
             let is_on_air = on_air(&views.borrow_and_update(), stream).is_some();
@@ -76,7 +82,7 @@ impl Sources {
                     connection.demand.notified().await;
                 }
                 since = Instant::now();
-            } else if self.rank(stream).is_some_and(|rank| since.elapsed() >= TURN * rank) {
+            } else if self.rank(stream).is_some_and(|rank| since.elapsed() >= turn(rank)) {
                 break;
             } else {
                 tokio::time::sleep(CHECK_INTERVAL).await;

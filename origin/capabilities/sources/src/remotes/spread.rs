@@ -4,6 +4,7 @@
 //! it receives the media itself.
 
 use std::hash::{DefaultHasher, Hash, Hasher as _};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use headwater_cluster::command::{NodeState, Role};
@@ -20,6 +21,8 @@ use crate::redundancy::on_air;
 /// they do not all move at once.
 const SETTLE: Duration = Duration::from_secs(30);
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
+/// An origin that has let a source go takes it again if it is not on the air after this time.
+pub(super) const TAKE_AGAIN_AFTER: Duration = Duration::from_secs(2);
 const YES: &[u8] = b"yes";
 
 #[derive(Serialize, Deserialize)]
@@ -89,7 +92,9 @@ impl Sources {
 
     /// Has the origin that pulls the stream stop. If it does not, this node's claim fails.
     pub(super) async fn take_over(&self, stream: &StreamName) {
-        if self.ask_to_move(stream, true).await {
+        // Without a quorum, neither origin could claim it.
+        if self.context.cluster.linearizable().await.is_ok() && self.ask_to_move(stream, true).await
+        {
             tracing::info!(%stream, "this origin takes its share of the sources back");
             let mut views = self.context.cluster.changes();
             let released = views.wait_for(|view| on_air(view, stream).is_none());
@@ -106,6 +111,7 @@ impl Sources {
             return Vec::new();
         };
         if is_now {
+            connection.has_let_go.store(true, Ordering::Relaxed);
             connection.moved.notify_waiters();
         }
         YES.to_vec()
