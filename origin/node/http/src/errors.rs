@@ -46,6 +46,15 @@ pub fn published_elsewhere(name: &StreamName) -> Problem {
     Problem::new(StatusCode::NOT_FOUND, "stream-not-found", "Stream not found", detail)
 }
 
+/// 503 from a relay whose directory may be out of date.
+pub fn without_origin(name: &StreamName) -> Problem {
+    let detail = format!(
+        "this relay reaches no origin, so it cannot tell whether {name} is live; try another node"
+    );
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "media-not-ready", "Media not ready", detail)
+        .retry_after(1)
+}
+
 /// 404 for a stream that is not live.
 pub fn no_such_stream(name: &StreamName) -> Problem {
     let detail = format!("{name} has no publisher; try again when it is live");

@@ -48,8 +48,8 @@ pub(super) async fn end(context: &Context, call: &Call, session: SessionId) -> R
         Outcome::Ended => Ok(()),
         Outcome::Unknown => Err(errors::no_such_session()),
         Outcome::NotAllowed => {
-            let detail = "this relay does not have the session. To end one elsewhere, show an admin's \
-                          token or password, or ask an origin";
+            let detail = "this relay does not have the session. To end one elsewhere, ask an origin, or \
+                          send an admin's token or password to this relay's API";
             Err(Problem::new(StatusCode::FORBIDDEN, "not-allowed", "Not allowed", detail))
         }
         Outcome::Failed(why) => {
@@ -94,7 +94,12 @@ async fn obey(
 /// A client's session names its node. One that does not, such as a source's, is at an origin.
 async fn end_elsewhere(context: &Context, session: SessionId) -> Outcome {
     let (cluster, view) = (&context.cluster, context.cluster.view().borrow().clone());
-    let is_named = view.nodes().any(|node| session.is_of_node(node.info.id.0));
+    let named = view.nodes().find(|node| session.is_of_node(node.info.id.0));
+    // It may only be cut off, and still serve the session.
+    if let Some(down) = named.filter(|node| node.state() == NodeState::Down) {
+        return Outcome::Failed(format!("the node {} is down or cut off", down.info.name));
+    }
+    let is_named = named.is_some();
     let running = view.nodes().filter(|node| node.state() != NodeState::Down);
     let others = running.map(|node| &node.info).filter(|node| node.id != cluster.node());
     let candidates = others.filter(|node| match is_named {

@@ -87,14 +87,16 @@ async fn get(site: Arc<Site>, call: Call) -> Result<Json<Stream>, Problem> {
     one(&site, &name, call.is_operator()).await.map(Json).ok_or_else(|| {
         let publisher = publisher_elsewhere(app, &name);
         match app.streams.is_published_elsewhere(&name) {
+            true if app.cluster.origin_version().is_none() => errors::without_origin(&name),
             true => errors::published_elsewhere(&name).published_by(publisher),
             false => errors::no_such_stream(&name),
         }
     })
 }
 
-/// The public part of its session's id. A fallback is no publisher.
+/// The public part of its session's id. A fallback is no publisher, and a relay without an origin knows none.
 pub(super) fn publisher_elsewhere(app: &App, name: &StreamName) -> Option<String> {
+    app.cluster.origin_version()?;
     app.streams.publisher_elsewhere(name).filter(|id| !is_fallback(*id)).map(view::short)
 }
 

@@ -165,6 +165,12 @@ async fn any_node_ends_any_session_but_a_relay_only_for_an_admin() {
     let session = start_at(second).await;
     assert_eq!([kick(relay, &session, "").await, kick(relay, &session, &viewer).await], [403; 2]);
     assert_eq!(kick(second, &session, "").await, 204);
+
+    let session = start_at(relay).await;
+    relay.signal("KILL").await.unwrap();
+    let is_down = || async { first.poll_status().await["nodes"][2]["state"] == "down" };
+    until("the relay counts as down", is_down).await.unwrap();
+    assert_eq!(kick(first, &session, "").await, 503);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -99,6 +99,9 @@ async fn a_relay_follows_any_live_origin_and_rejects_publishers() {
     .await
     .expect("the relay keeps its last state");
     assert_eq!(client.get("/readyz").await.expect("a response").status, 200);
+    let stream = client.get(&format!("/api/v1/streams/{STREAM}")).await.expect("a response");
+    let stream = String::from_utf8_lossy(&stream.body);
+    assert!(!stream.contains("is published on another node"), "{stream}");
     for member in &mut trio.members {
         member.launch(None).expect("the process starts");
     }

@@ -48,6 +48,9 @@ impl<'a> Arrival<'a> {
         }
         request.not_draining()?;
         let broadcast = found.ok_or_else(|| match streams.is_published_elsewhere(stream) {
+            true if request.context.cluster.origin_version().is_none() => {
+                errors::without_origin(stream)
+            }
             true => errors::not_relayed_yet(stream),
             false => errors::no_such_stream(stream),
         })?;

@@ -104,7 +104,8 @@ pub(super) fn wait_failed(why: WaitError) -> Problem {
             "Media not ready",
             "timed out waiting for media: the publisher sends nothing, no keyframes, or unsupported \
              codecs (see the warning in `headwater streams NAME`), or its first segment has not \
-             ended, which takes one keyframe interval ([media] max_group at most); try again",
+             ended, which takes one keyframe interval ([media] max_group at most), or this node \
+             cannot reach the stream's origin; try again",
         ),
         WaitError::Draining => (
             "shutting-down",
