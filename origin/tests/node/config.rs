@@ -86,6 +86,7 @@ async fn the_first_visitor_from_elsewhere_is_told_a_command_that_makes_an_admin(
         send(node.http, request("GET", "/api/v1/node", &headers, ""), false).await
     };
     let refusal = visit("nobody:nothing").await.json();
+    assert!(refusal["detail"].as_str().unwrap().contains("[auth] open"), "the console's sign");
     let command = refusal["detail"].as_str().unwrap().split('`').nth(1).unwrap();
     let command = command.replace("headwater", env!("CARGO_BIN_EXE_headwater")) + " --data data";
     let made =

@@ -87,7 +87,9 @@ impl Denied {
                 Self::NotOpen { .. } | Self::Proxied { .. } | Self::ForeignHost { .. },
                 Action::Look,
             ) => {
-                format!("only the node's own machine may use its API, at 127.0.0.1. {FIRST_ADMIN}")
+                // By these words, pages know that no credentials help yet.
+                let cause = "without a user, a key or [auth] open, only the node's own machine may use its API";
+                format!("{cause}, at 127.0.0.1. {FIRST_ADMIN}")
             }
             _ => self.to_string(),
         }

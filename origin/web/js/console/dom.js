@@ -113,3 +113,9 @@ export function render(parent, ...children) {
   const successor = focused.isConnected ? focused : document.querySelector('main');
   successor?.focus({ preventScroll: true });
 }
+
+/**
+ * A text of the node's, in which backticks mark code.
+ * @param {string} text
+ */
+export const withCode = (text) => text.split('`').map((part, index) => (index % 2 === 1 ? h('code', {}, part) : part));

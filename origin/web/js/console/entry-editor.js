@@ -3,7 +3,7 @@ import { hasStatus } from '../../sdk/request.js';
 import { explain } from './api.js';
 import { EFFECTS_OF_TURNING_OFF, consequencesOfDeleting } from './consequences.js';
 import { ask } from './dialog.js';
-import { h } from './dom.js';
+import { withCode } from './dom.js';
 import { changeEntry, createEntry, deleteEntry, idFor, readEntry, setEnabled, streamsOf } from './entries.js';
 import { valueText } from './format.js';
 import { field, input, listIn, select, textarea } from './forms.js';
@@ -38,11 +38,7 @@ const nameOf = (entry) => streamsOf(entry).find((stream) => entry.stream || idFo
  * A description of the API, in which backticks mark code.
  * @param {string} text
  */
-export const described = (text) =>
-  text
-    .replace(/; repeat the section for more/, '')
-    .split('`')
-    .map((part, index) => (index % 2 === 1 ? h('code', {}, part) : part));
+export const described = (text) => withCode(text.replace(/; repeat the section for more/, ''));
 
 export const idInput = () =>
   input({ required: true, maxlength: 128, pattern: '[A-Za-z0-9._~@\\-]+', title: 'Letters, digits and . _ ~ @ -' });

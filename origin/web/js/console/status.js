@@ -2,7 +2,7 @@
 import { NodeError } from '../../sdk/request.js';
 import { find, setText, showPill } from '../ui.js';
 import { explain } from './api.js';
-import { h, render } from './dom.js';
+import { h, render, withCode } from './dom.js';
 import { isRelay, session } from './session.js';
 import { banner } from './widgets.js';
 
@@ -66,7 +66,7 @@ export function showFailure(error) {
     find('#banners'),
     banner(
       'bad',
-      explain(error),
+      withCode(explain(error)),
       !isRefused &&
         session.cluster && [
           ' This page shows its last answer, and keeps trying.',

@@ -66,7 +66,7 @@ impl Way {
     /// A stream, and the query that may use it.
     fn attempt(self, provider: &str) -> (&'static str, String) {
         let token = |key, iss: Option<&str>, aud: Option<&str>| {
-            let claims = json!({ "play": [STREAM], "publish": [STREAM], "iss": iss, "aud": aud });
+            let claims = json!({ "play": [STREAM], "publish": [STREAM], "room": ["read"], "iss": iss, "aud": aud });
             (STREAM, format!("token={}", signed(key, claims)))
         };
         match self {
