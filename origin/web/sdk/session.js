@@ -160,7 +160,7 @@ export class Session {
     const prefix = endpoint.slice(0, endpoint.search(/\/wh[ie]p\//));
     /** @param {string} path */
     const resolveUrl = (path) =>
-      withQuery(path.startsWith('/') ? prefix + path : new URL(path, endpoint).href, {
+      withQuery(/^\/wh[ie]p\//.test(path) ? prefix + path : new URL(path, endpoint).href, {
         token: new URL(endpoint).searchParams.get('token'),
       });
     this.#location = resolveUrl(location);
