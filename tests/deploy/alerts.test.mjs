@@ -136,7 +136,7 @@ testAlert('HeadwaterViewersRebuffering', async () => {
   const page = await openPlayer(browser, players, 'hls.js');
   await page.evaluate((url) => {
     window.hlsConfig = { cmcd: {} };
-    return window.watch('hls.js', url, 2000, 20_000);
+    return window.watch('hls.js', url, { observeMs: 2_000, timeoutMs: 20_000 });
   }, `${nodes[1].url}/hls/live/show/index.m3u8`);
   const resume = pause(encoder);
   await until('the player stalls', async () =>
