@@ -45,7 +45,7 @@ export function showStatus(viewError) {
         'The cluster has no quorum. Live streams go on, but changes and new publishers are refused until most origins are back.',
       ),
     cluster.fault && banner('bad', cluster.fault),
-    ...cluster.tls_problems.map((problem) => banner('bad', `This node’s ${problem}`)),
+    ...(cluster.tls_problems ?? []).map((problem) => banner('bad', `This node’s ${problem}`)),
     cluster.low_on_space && banner('warn', 'This node’s disk is nearly full.'),
     isRelay() && banner('', 'This node is a relay. To change anything, open the console on an origin: ', originLinks()),
     !node.operator &&

@@ -54,7 +54,8 @@ export interface Cluster {
   fault: string | null;
   warning: string | null;
   low_on_space: boolean;
-  tls_problems: string[];
+  /** An older node has none. */
+  tls_problems?: string[];
   nodes: Member[];
   room_faults: { node: number; fault: string }[];
 }
