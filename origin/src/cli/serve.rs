@@ -3,6 +3,7 @@
 use std::io::IsTerminal as _;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -10,7 +11,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use super::ServeArgs;
-use crate::config::{DemoMatch, DemoSection};
+use crate::config::{Config, DemoMatch, DemoSection};
 use crate::demo::{self, DemoError, DemoOptions, game};
 use crate::node::{Node, Reloader, api_url};
 use crate::{fd_limit, logging};
@@ -18,7 +19,7 @@ use crate::{fd_limit, logging};
 /// Signals within this time of the first count as one.
 const SIGNAL_DEBOUNCE: Duration = Duration::from_millis(500);
 const EMPTY_FILE: &str = "the configuration file is empty, as after a failed write. To remove all its \
-    keys, users and sections, leave a comment in it";
+    keys, users and rules, leave a comment in it";
 
 /// Runs a node, with the test stream if `demo` is set. SIGTERM or SIGINT drains it; a second signal
 /// exits immediately.
@@ -26,6 +27,7 @@ pub(super) fn serve(args: ServeArgs, demo: bool) -> anyhow::Result<()> {
     let config = args.config()?;
     let _log = logging::install(&config.values().log)?;
     fd_limit::raise(config.tree());
+    let was_protected = AtomicBool::new(protects(&config));
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
@@ -39,10 +41,13 @@ pub(super) fn serve(args: ServeArgs, demo: bool) -> anyhow::Result<()> {
             _ = signals.interrupt.recv() => return Ok(()),
         };
         let reloader = node.reloader();
-        let began_empty = is_empty(args.config.as_deref());
         reloader.load_with(move || {
-            anyhow::ensure!(began_empty || !is_empty(args.config.as_deref()), EMPTY_FILE);
-            args.config()
+            let config = args.config()?;
+            let is_protected = protects(&config);
+            let loses_all = was_protected.load(Ordering::Relaxed) && !is_protected;
+            anyhow::ensure!(!(loses_all && is_empty(args.config.as_deref())), EMPTY_FILE);
+            was_protected.store(is_protected, Ordering::Relaxed);
+            Ok(config)
         });
         let shutdown = CancellationToken::new();
         if demo {
@@ -141,6 +146,11 @@ fn demo_options(demo: &DemoSection) -> DemoOptions {
         fps: demo.frame_rate,
         bitrate_bps: u32::try_from(demo.bitrate.0).unwrap_or(u32::MAX),
     }
+}
+
+/// Settings that cannot be read fail the start or the reload later.
+fn protects(config: &Config) -> bool {
+    config.tree().access_settings().is_ok_and(|settings| settings.is_protected())
 }
 
 fn is_empty(file: Option<&Path>) -> bool {
