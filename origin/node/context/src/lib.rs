@@ -17,7 +17,7 @@ pub mod problems;
 pub mod restarts;
 pub mod shared_map;
 pub mod stream_rules;
-#[cfg(feature = "testing")]
+#[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod values;
 pub mod versions;

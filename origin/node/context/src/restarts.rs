@@ -42,3 +42,33 @@ impl Waits {
         self.0.is_empty()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use headwater_cluster::id::{Incarnation, NodeId};
+
+    use super::*;
+    use crate::testing::TestNode;
+
+    #[tokio::test]
+    async fn each_restart_gives_its_streams_one_window_and_other_ends_are_due_at_once() {
+        let (node, origin) = (TestNode::start(&[], "").await, NodeId(7));
+        let (cam, other): (StreamName, _) = ("cam".parse().unwrap(), "other".parse().unwrap());
+        let mut waits = Waits::default();
+        let mut is_due = |stream: &StreamName, seconds: i64| {
+            let (view, mut streams) =
+                (node.context.cluster.view().borrow().clone(), vec![stream.clone()]);
+            let (now, window) = (WallTime(seconds * 1_000_000), Duration::from_secs(10));
+            waits.keep_due(&mut streams, &view, now, window);
+            !streams.is_empty()
+        };
+        node.start_origin(origin, Incarnation(1)).await;
+        for (incarnation, at) in [(2, 100), (3, 200)] {
+            node.claim_at(origin, &cam).await;
+            node.start_origin(origin, Incarnation(incarnation)).await;
+            assert_eq!([0, 9, 10].map(|later| is_due(&cam, at + later)), [false, false, true]);
+        }
+        assert!(is_due(&other, 300));
+        assert!(waits.is_empty());
+    }
+}

@@ -12,7 +12,8 @@ use axum::body::{Body, to_bytes};
 use headwater_access::Access;
 use headwater_cluster::application::Application;
 use headwater_cluster::cluster::{Cluster, ClusterOptions};
-use headwater_cluster::id::NodeId;
+use headwater_cluster::command::{self, Claim, Command, NodeInfo};
+use headwater_cluster::id::{Incarnation, NodeId, WallTime as ClusterTime};
 use headwater_config::{Schema, Tree};
 use headwater_hls::packager::Packager;
 use headwater_http::Peer;
@@ -22,7 +23,7 @@ use headwater_live::ingest::Publisher;
 use headwater_live::ownership::Standalone;
 use headwater_live::sessions::{Role, SessionHandle, SessionInfo, Sessions};
 use headwater_live::streams::Streams;
-use headwater_media::{Broadcast, StreamName, WallTime};
+use headwater_media::{Broadcast, SessionId, StreamName, WallTime};
 use headwater_relay::pulls::Pulls;
 use headwater_relay::wire::Load;
 use headwater_transcode::audio::AudioBridges;
@@ -140,6 +141,47 @@ impl TestNode {
         let info = SessionInfo { role: Role::Publisher, protocol: "test", stream, peer };
         let session = self.context.sessions.open(info).unwrap();
         (self.context.streams.publish(&session.info().stream, &session).await.unwrap(), session)
+    }
+
+    /// Records that another origin has started, or restarted. Every call to it fails.
+    pub async fn start_origin(&self, id: NodeId, incarnation: Incarnation) {
+        let info = NodeInfo {
+            id,
+            name: format!("origin-{}", id.0).parse().unwrap(),
+            role: command::Role::Origin,
+            region: "far".parse().unwrap(),
+            address: String::new(),
+            http: Vec::new(),
+            capacity_mbps: 0,
+            incarnation,
+        };
+        self.commit(Command::PutNode(info)).await;
+    }
+
+    /// Records that another origin owns a stream.
+    pub async fn claim_at(&self, node: NodeId, stream: &StreamName) {
+        let view = self.context.cluster.view().borrow().clone();
+        let incarnation = view.node(node).unwrap().info.incarnation;
+        let claim = Claim {
+            stream: stream.clone(),
+            node,
+            incarnation,
+            session: SessionId::from_random(u128::from(view.index()).to_be_bytes()),
+            expects: view.epoch_of(stream),
+            takeover: true,
+            owner_answered: false,
+            first_group: Default::default(),
+            discontinuity: Default::default(),
+            cut: Vec::new(),
+            now: ClusterTime(0),
+        };
+        self.commit(Command::Claim(claim)).await;
+    }
+
+    async fn commit(&self, command: Command) {
+        let answer = self.context.cluster.propose(command).await.unwrap();
+        assert!(!matches!(answer, command::Answer::Refused(_)), "{answer:?}");
+        self.context.cluster.linearizable().await.unwrap();
     }
 
     /// Stores `count` shared values, named by `prefix` and a number from 0.
