@@ -3,6 +3,7 @@
 
 mod api;
 mod connection;
+mod demand;
 mod dial;
 mod dormancy;
 mod feed;
@@ -15,6 +16,7 @@ mod spread;
 mod srt;
 #[cfg(test)]
 mod tests;
+mod turn;
 mod web;
 mod webrtc;
 
@@ -222,7 +224,10 @@ impl Sources {
             let started = Instant::now();
             let attempt = async {
                 match connection.remote.direction {
-                    Direction::Pull(when) => self.pull(&connection, when).await,
+                    Direction::Pull(when) => match self.wait_for_turn(&connection, when).await {
+                        Some(turn) => self.pull(&connection, when, turn).await,
+                        None => Ok(()),
+                    },
                     Direction::Push => self.push(&connection).await,
                 }
             };

@@ -21,8 +21,6 @@ use crate::redundancy::on_air;
 /// they do not all move at once.
 const SETTLE: Duration = Duration::from_secs(30);
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
-/// An origin that has let a source go takes it again if it is not on the air after this time.
-pub(super) const TAKE_AGAIN_AFTER: Duration = Duration::from_secs(2);
 const YES: &[u8] = b"yes";
 
 #[derive(Serialize, Deserialize)]

@@ -1,6 +1,7 @@
 //! Pulls and pushes by SRT.
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow, bail, ensure};
@@ -46,6 +47,14 @@ async fn open(connection: &Connection) -> anyhow::Result<Remote> {
     if !settings.is_caller() {
         addresses.truncate(1);
     }
+    open_first(addresses, &settings).await
+}
+
+/// Tries one address after the other. If all fail, the first one's cause is given.
+async fn open_first(
+    addresses: Vec<SocketAddr>,
+    settings: &RemoteSettings,
+) -> anyhow::Result<Remote> {
     let mut first_failure = None;
     for address in addresses {
         match Remote::open(address, settings.clone()).await {
@@ -149,5 +158,42 @@ async fn keeping_alive<T>(remote: &mut Remote, work: impl Future<Output = T>) ->
             turn = remote.turn() => turn.map_err(failure)?,
         }
         while remote.poll_data().is_some() {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::UdpSocket;
+
+    use super::*;
+
+    /// Connected elsewhere, so it refuses all datagrams, and no other test takes its port.
+    fn closed_port() -> UdpSocket {
+        let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+        socket.connect(socket.local_addr().unwrap()).unwrap();
+        socket
+    }
+
+    #[tokio::test]
+    async fn a_hosts_next_address_is_called_when_one_fails() {
+        let settings = |query| RemoteSettings::parse(query).unwrap();
+        let (closed, reserved) = (closed_port(), closed_port());
+        let first = closed.local_addr().unwrap();
+        let second = SocketAddr::from(([127, 0, 0, 2], reserved.local_addr().unwrap().port()));
+        let error = open_first(vec![first, second], &settings("")).await.err().unwrap();
+        assert!(dial::in_words(&error).contains("nothing listens"), "{error:#}");
+
+        let serve = async {
+            let mut listener = Remote::open(second, settings("mode=listener")).await.unwrap();
+            while listener.turn().await.is_ok() {}
+        };
+        let caller = settings("");
+        tokio::select! {
+            biased;
+            () = serve => panic!("the listener has ended"),
+            remote = open_first(vec![first, second], &caller) => {
+                assert!(remote.unwrap().latencies().is_some());
+            }
+        }
     }
 }

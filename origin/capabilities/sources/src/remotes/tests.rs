@@ -3,6 +3,7 @@
 mod camera;
 mod cameras;
 mod failures;
+mod moves;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use headwater_cluster::id::NodeId;
 use headwater_context::Capability as _;
 use headwater_media::{Frame, TrackName};
 use rustls::ServerConfig;
@@ -24,13 +23,13 @@ const AAC: &str = "m=audio 0 RTP/AVP 97\r\na=rtpmap:97 MPEG4-GENERIC/16000\r\na=
 /// A frame of silence in mono.
 const SILENCE: &[u8] = &[0x01, 0x18, 0x20, 0x07];
 
-async fn pull(camera: Camera) -> (Puller, Listening) {
+pub(super) async fn pull(camera: Camera) -> (Puller, Listening) {
     let listening = camera.listen().await;
     (Puller::start(&format!("rtsp://ann:hidden-word@{}{PATH}", listening.address)).await, listening)
 }
 
 /// Checks that the next frames are whole and consecutive.
-async fn expect_video(puller: &Puller, count: u32) -> Vec<Frame> {
+pub(super) async fn expect_video(puller: &Puller, count: u32) -> Vec<Frame> {
     let frames = puller.frames(&TrackName::video(), count as usize).await;
     for (number, frame) in (number_of(&frames[0].payload)..).zip(&frames) {
         assert!(
@@ -542,23 +541,4 @@ async fn a_camera_sleeps_only_while_it_does_not_fit_into_the_share_of_memory() {
     until("asleep").await;
     reload("dormant_memory_share = 0\nready_sources = 1");
     until("dormant").await;
-}
-
-#[tokio::test]
-async fn a_source_is_given_up_only_to_an_origin_that_may_pull_it() {
-    let (puller, _listening) = pull(Camera::default()).await;
-    expect_video(&puller, 1).await;
-    let (origin, stranger) = (puller.node.context.cluster.node(), NodeId(99));
-    let session = || puller.node.context.sessions.list().first().map(|session| session.id);
-    let ask = |from, stream, is_now| {
-        let call = serde_json::json!({ "stream": stream, "is_now": is_now }).to_string();
-        !puller.sources.answer_move(from, call.as_bytes()).is_empty()
-    };
-    let before = session();
-    assert!(!ask(stranger, "cam", true) && !ask(origin, "other", true));
-    assert!(ask(origin, "cam", false));
-    expect_video(&puller, GOP + 1).await;
-    assert_eq!(session(), before);
-    assert!(ask(origin, "cam", true));
-    puller.until(|_| session() != before).await;
 }
