@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use headwater_cluster::command::Role;
+use headwater_cluster::time::WrongClock;
 use headwater_media::WallTime;
 
 use super::{Recordings, State};
@@ -49,18 +50,17 @@ pub(super) async fn run(recordings: &Recordings) {
     }
 }
 
-/// The earliest time of the origins, so that a clock that is ahead deletes nothing.
 fn cautious_time(recordings: &Recordings) -> WallTime {
     let cluster = &recordings.context.cluster;
-    let behind_ms = cluster
-        .wrong_clocks()
-        .iter()
-        .filter(|clock| !clock.outvoted)
-        .map(|clock| clock.offset_ms)
-        .min();
     let millis = i64::try_from(cluster.time().0).unwrap_or(i64::MAX);
-    let micros = millis.saturating_add(behind_ms.unwrap_or(0).min(0)).saturating_mul(1_000);
-    recordings.context.clock.now().min(WallTime(micros))
+    earliest_time(recordings.context.clock.now(), millis, &cluster.wrong_clocks())
+}
+
+/// The earliest time that may be right, so that a clock that is ahead deletes nothing.
+fn earliest_time(own: WallTime, cluster_millis: i64, wrong_clocks: &[WrongClock]) -> WallTime {
+    let disputed = wrong_clocks.iter().filter(|clock| !clock.outvoted);
+    let behind_millis = disputed.map(|clock| clock.offset_ms).fold(0, i64::min);
+    own.min(WallTime(cluster_millis.saturating_add(behind_millis).saturating_mul(1_000)))
 }
 
 async fn expire_in(to: &str, recordings: &Recordings) -> Result<(), StorageError> {
@@ -76,4 +76,31 @@ async fn expire_in(to: &str, recordings: &Recordings) -> Result<(), StorageError
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use headwater_cluster::id::NodeId;
+
+    use super::*;
+
+    /// All times are in milliseconds.
+    fn earliest(own: i64, cluster: i64, other: Option<(i64, bool)>) -> i64 {
+        let clock = |(offset_ms, outvoted)| WrongClock { node: NodeId(2), offset_ms, outvoted };
+        earliest_time(WallTime(own * 1_000), cluster, other.map(clock).as_slice()).0 / 1_000
+    }
+
+    #[test]
+    fn a_clock_that_is_ahead_deletes_nothing() {
+        assert_eq!(earliest(90_000, 10_000, Some((80_000, true))), 10_000);
+        // Of two origins, the one that sets the cluster's time may be the wrong one.
+        assert_eq!(earliest(90_000, 90_000, Some((-80_000, false))), 10_000);
+        assert_eq!(earliest(10_000, 90_000, None), 10_000);
+        assert_eq!(earliest(10_000, 10_000, Some((80_000, false))), 10_000);
+    }
+
+    #[test]
+    fn a_clock_that_is_behind_and_outvoted_holds_up_no_other_origin() {
+        assert_eq!(earliest(90_000, 90_000, Some((-80_000, true))), 90_000);
+    }
 }

@@ -148,7 +148,7 @@ impl Storages {
     }
 
     /// On an origin.
-    pub(super) async fn remember(&self, rule: &Record, is_stored: bool) -> Result<(), ChangeError> {
+    pub(crate) async fn remember(&self, rule: &Record, is_stored: bool) -> Result<(), ChangeError> {
         let to = rule.to.clone().unwrap_or_default();
         let sealed = || self.cluster.seal(&serde_json::to_vec(&rule.options.0).ok()?);
         let access = match is_stored {
@@ -166,7 +166,7 @@ impl Storages {
     }
 
     /// Keeps a storage under a name of its own, because its `to` now leads elsewhere.
-    pub(super) async fn set_apart(
+    pub(crate) async fn set_apart(
         &self,
         storage: &Remembered,
         endpoint: &str,
