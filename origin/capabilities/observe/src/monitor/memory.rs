@@ -19,11 +19,23 @@ pub(super) struct MemoryGuard {
 impl MemoryGuard {
     /// `bitrates` are those of this node's publishers.
     pub(super) async fn check(&mut self, context: &Context, bitrates: HashMap<StreamName, u64>) {
+        let usable = memory::usable_bytes().ok();
+        self.check_with(context, &bitrates, usable, metrics::resident_bytes).await;
+    }
+
+    /// Refuses nothing if the `usable` or the `resident` bytes are unknown.
+    async fn check_with(
+        &mut self,
+        context: &Context,
+        bitrates: &HashMap<StreamName, u64>,
+        usable: Option<u64>,
+        resident: impl Fn() -> Option<f64>,
+    ) {
         let percent = context.config().limits.memory_load;
-        let usable = memory::usable_bytes().ok().filter(|_| percent > 0);
+        let usable = usable.filter(|_| percent > 0);
         let allowed = usable.map(|bytes| bytes as f64 * f64::from(percent) / 100.0);
-        let coming = coming_bytes(context, &bitrates);
-        let spare = || Some(allowed? - metrics::resident_bytes()? - coming);
+        let coming = coming_bytes(context, bitrates);
+        let spare = || Some(allowed? - resident()? - coming);
         if spare().is_some_and(|bytes| bytes <= 0.0) {
             // A panic there changes nothing here.
             let _ = tokio::task::spawn_blocking(return_free_memory).await;
@@ -73,7 +85,45 @@ fn return_free_memory() {
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
+
     use super::*;
+    use crate::tests::{Observed, name};
+
+    const LIMIT: Option<u64> = Some(100_000_000);
+
+    /// Whether the node refuses new work after a check. `cam` is new, and sends at `bitrate`.
+    async fn refuses(
+        observed: &Observed,
+        (usable, bitrate): (Option<u64>, u64),
+        resident: impl Fn() -> Option<f64>,
+    ) -> bool {
+        let (context, bitrates) = (&observed.node.context, [(name("cam"), bitrate)].into());
+        MemoryGuard::default().check_with(context, &bitrates, usable, resident).await;
+        context.sessions.lacks_memory()
+    }
+
+    #[tokio::test]
+    async fn new_work_is_refused_while_what_is_used_and_what_will_come_exceed_the_share() {
+        let observed = Observed::new("").await;
+        let _publishing = observed.node.publish("cam").await;
+        assert!(refuses(&observed, (LIMIT, 1), || Some(86e6)).await);
+        assert!(!refuses(&observed, (LIMIT, 1), || Some(84e6)).await);
+        assert!(refuses(&observed, (LIMIT, 50_000_000), || Some(60e6)).await);
+        // What the allocator gives back counts at once.
+        let resident = Cell::new(99e6);
+        assert!(!refuses(&observed, (LIMIT, 1), || Some(resident.replace(50e6))).await);
+    }
+
+    #[tokio::test]
+    async fn nothing_is_refused_if_the_memory_is_unknown_or_the_limit_is_off() {
+        let observed = Observed::new("").await;
+        assert!(refuses(&observed, (LIMIT, 1), || Some(1e12)).await);
+        assert!(!refuses(&observed, (None, 1), || Some(1e12)).await);
+        assert!(!refuses(&observed, (LIMIT, 1), || None).await);
+        observed.node.reload(&*observed.observer, "[limits]\nmemory_load = 0");
+        assert!(!refuses(&observed, (LIMIT, 1), || Some(1e12)).await);
+    }
 
     #[test]
     fn a_stream_counts_for_what_its_window_will_still_take() {

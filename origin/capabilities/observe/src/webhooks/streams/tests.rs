@@ -140,3 +140,35 @@ async fn an_origin_that_stops_offers_what_it_could_not_write() {
     observed.observer.finish().await;
     assert_eq!(next(&mut service).await, "stream.ended cam");
 }
+
+#[tokio::test]
+async fn without_a_quorum_events_wait_in_order_and_none_is_sent_ahead() {
+    let mut service = Service::start().await;
+    let observed = Observed::new(&webhook(&service.url)).await;
+    observed.node.context.cluster.shutdown().await;
+    let events = &observed.observer.stream_events;
+    events.note(&name("cam"), super::Change::start);
+    events.note(&name("cam"), super::Change::end);
+    tokio::time::pause();
+    assert!(tokio::time::timeout(Duration::from_secs(20), events.write()).await.is_err());
+    tokio::time::resume();
+    assert_eq!(events.unwritten.lock().len(), 2);
+    observed.observer.finish().await;
+    assert_eq!(next(&mut service).await, "stream.started cam");
+    assert_eq!(next(&mut service).await, "stream.ended cam");
+    assert!(service.take_all().is_empty());
+}
+
+#[tokio::test]
+async fn a_delivery_that_cannot_be_noted_stays_in_the_outbox() {
+    let observed = Observed::serving(&webhook(&broken_service().await)).await;
+    observed.claim("cam").await;
+    until_waiting(&observed, 1).await;
+    observed.node.context.cluster.shutdown().await;
+    let events = &observed.observer.stream_events;
+    let receiver = events.webhooks.receivers.load()[0].id();
+    let id = events.waiting()[&name("cam")][0].id.clone();
+    events.settle(&receiver, vec![(name("cam"), vec![id.clone()])]).await;
+    let kept = &events.waiting()[&name("cam")][0];
+    assert!(kept.id == id && kept.taken_by.is_empty());
+}
