@@ -101,8 +101,9 @@ impl StreamCore {
                 if keeper.passes(&frame) {
                     return self.accept(n, frame);
                 }
-                if track.outage_end.take().is_some() {
-                    keeper.skip_to(frame.dts);
+                if let Some(end) = track.outage_end.take() {
+                    // If audio has resumed earlier, the time since is a pause of the video.
+                    keeper.skip_to(frame.dts.min(ticks(end, ClockRate::VIDEO)));
                 }
                 let now = frame.now;
                 keeper.push(frame);

@@ -2,7 +2,7 @@
 
 use headwater_media::{GroupHeader, HoldBack};
 
-use super::sender::{SECOND, Sender, captured, real_h264, slice};
+use super::sender::{Player, SECOND, Sender, captured, real_h264, slice};
 use super::*;
 use crate::video_transcoder::VideoTranscoder;
 
@@ -135,6 +135,24 @@ fn an_outage_of_both_tracks_is_a_discontinuity_and_not_filled() {
         sender.video.played.back().unwrap().header.discontinuity,
         first_discontinuity(&sender).next()
     );
+}
+
+#[test]
+fn video_resumes_with_audio_whose_clock_stood_still_in_an_outage() {
+    let hole_before_video = |later_ms: i64| {
+        let mut sender = begun(true);
+        sender.run_with(3 * SECOND, |it| (it.is_audio_paused, it.is_video_paused) = (true, true));
+        sender.conduct.audio_jumped = -1_900_000;
+        sender.run_with(later_ms * 1_000, |it| it.is_video_paused = true);
+        sender.run(5 * SECOND);
+        let resumed = |player: &Player| {
+            let mut after = player.played.iter();
+            after.find(|it| it.header.discontinuity > first_discontinuity(&sender)).unwrap().at
+        };
+        (resumed(&sender.video) - resumed(&sender.audio)) / 1_000
+    };
+    let holes_ms: Vec<_> = (0..800).step_by(50).map(hole_before_video).collect();
+    assert!(holes_ms.iter().all(|hole| hole.abs() < 100), "{holes_ms:?}");
 }
 
 #[test]
