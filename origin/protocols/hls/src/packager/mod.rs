@@ -3,10 +3,11 @@
 //! `parts` cuts groups into parts, `window` retains segments, `snapshot` answers lookups, and
 //! `playlist`, `multivariant` and `manifest` render text: all pure functions of the frames. `rendition` and
 //! `stream` drive them with one task per track, started with the stream so that the first viewer
-//! finds a full playlist.
+//! finds a full playlist. Only `awaited` depends on when frames arrive: it lists some parts for longer.
 
 pub(crate) mod ad_breaks;
 mod audience;
+mod awaited;
 mod compress;
 pub(crate) mod manifest;
 pub mod multivariant;

@@ -4,7 +4,7 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use headwater_media::{AdBreak, HoldBack, MediaTime};
+use headwater_media::{AdBreak, GroupSeq, HoldBack, MediaTime};
 
 use super::ad_breaks::write_interstitials;
 use super::protection::{Keys, tags_for_shaka};
@@ -23,7 +23,7 @@ pub fn hold_back_micros(part_target: i64) -> i64 {
 /// `CAN-SKIP-UNTIL` in target durations: the minimum that RFC 8216bis allows.
 const SKIP_UNTIL_TARGETS: i64 = 6;
 /// Parts are listed for segments within this many target durations of the live edge.
-const PARTS_LISTED_TARGETS: i64 = 3;
+pub(super) const PARTS_LISTED_TARGETS: u32 = 3;
 
 /// The position of another rendition: `EXT-X-RENDITION-REPORT`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -90,15 +90,17 @@ pub fn render_with_siblings(
     skip: Option<usize>,
     siblings: &Siblings,
 ) -> Option<String> {
-    render_with_keys(snapshot, skip, (siblings, None), &Keys::default())
+    render_with_keys(snapshot, skip, (siblings, None), &Keys::default(), None)
 }
 
-/// `video` is the rendition by which all place their ad markers.
+/// `video` is the rendition by which all place their ad markers. Parts are listed from the segment
+/// `awaited` on, even far from the live edge.
 pub(super) fn render_with_keys(
     snapshot: &Snapshot,
     skip: Option<usize>,
     (siblings, video): (&Siblings, Option<&Snapshot>),
     keys: &Keys,
+    awaited: Option<GroupSeq>,
 ) -> Option<String> {
     let target = i64::from(snapshot.target_duration_s.filter(|_| snapshot.is_ready())?);
     let mut out = String::with_capacity(4_096);
@@ -115,7 +117,8 @@ pub(super) fn render_with_keys(
     let mut named_key = None;
     for (at, segment) in listed.iter().enumerate() {
         from_end -= segment.micros();
-        let with_parts = from_end < PARTS_LISTED_TARGETS * target * 1_000_000;
+        let with_parts = from_end < i64::from(PARTS_LISTED_TARGETS) * target * 1_000_000
+            || awaited.is_some_and(|seq| segment.seq >= seq);
         if skip.is_none_or(|skipped| at >= skipped) && segment.is_listable() {
             // Shaka 5.3 does not carry the init section over from skipped segments.
             let with_map = skip == Some(at);

@@ -15,6 +15,7 @@ use headwater_media::{
 use tokio::sync::watch;
 use tokio::time::Instant as WakeAt;
 
+use super::awaited::Awaited;
 use super::compress::{Compressed, Encoding};
 use super::parts::{Cut, Cutter};
 use super::playlist::{self, Report, Siblings};
@@ -25,9 +26,9 @@ use super::window::{Window, WindowOptions};
 /// Time that tracks get to finish after their broadcast has ended.
 const END_GRACE: Duration = Duration::from_secs(1);
 
-/// Maximum time, in part targets, that a segment's `EXTINF` waits for the next segment's first
-/// part. That part normally takes one.
-const CLOSES_AFTER_PARTS: u32 = 2;
+/// Maximum time, in target durations, that a segment's `EXTINF` waits for the next segment's first
+/// part. Early in a pause, players would take it for progress, and time out twice in a row.
+const CLOSES_AFTER_TARGETS: u32 = 2;
 
 /// Pause before asking for a key again.
 const KEY_RETRY: Duration = Duration::from_secs(1);
@@ -50,6 +51,7 @@ pub struct Version {
     snapshot: Snapshot,
     keys: Keys,
     published_at: Option<Instant>,
+    awaited: Option<Awaited>,
     full: Compressed,
     delta: Compressed,
     /// The same two for its WebVTT renditions, which differ only by their folder.
@@ -57,9 +59,11 @@ pub struct Version {
 }
 
 impl Version {
-    fn new(window: &Window) -> Self {
-        let (snapshot, keys) = (window.snapshot(), window.keys().clone());
-        Self { snapshot, keys, published_at: Some(Instant::now()), ..Self::default() }
+    /// The version that replaces this one at `now`.
+    pub(super) fn next(&self, snapshot: Snapshot, keys: Keys, now: Instant) -> Self {
+        let stood = self.published_at.map(|at| now.duration_since(at)).unwrap_or_default();
+        let awaited = Awaited::after((&self.snapshot, self.awaited), stood, now);
+        Self { snapshot, keys, published_at: Some(now), awaited, ..Self::default() }
     }
 
     /// The keys of its segments, if they are encrypted.
@@ -122,7 +126,8 @@ impl Version {
         keys: &Keys,
     ) -> Option<String> {
         let video = video.as_deref().map(Self::snapshot);
-        playlist::render_with_keys(&self.snapshot, skip, (&siblings, video), keys)
+        let awaited = self.awaited.map(|awaited| awaited.seq);
+        playlist::render_with_keys(&self.snapshot, skip, (&siblings, video), keys, awaited)
     }
 
     /// The playlist of the WebVTT renditions that it carries.
@@ -209,7 +214,8 @@ impl Rendition {
     }
 
     fn publish(&self, window: &Window) {
-        self.current.store(Arc::new(Version::new(window)));
+        let next = self.version().next(window.snapshot(), window.keys().clone(), Instant::now());
+        self.current.store(Arc::new(next));
         self.wake();
     }
 
@@ -392,9 +398,8 @@ impl Driver {
         if changed {
             self.rendition.publish(&self.window);
             self.count(parts, woken);
-            let part = self.rendition.version().snapshot().part_target_micros();
-            let wait = Duration::from_micros(part.max(0).unsigned_abs()) * CLOSES_AFTER_PARTS;
-            let due = || WakeAt::from_std(woken) + wait;
+            let target = self.rendition.version().snapshot().target_duration_s.unwrap_or(1);
+            let due = || WakeAt::now() + Duration::from_secs(target.into()) * CLOSES_AFTER_TARGETS;
             self.closes_at = self.window.is_closing().then(|| self.closes_at.unwrap_or_else(due));
         }
         ended

@@ -3,6 +3,7 @@
 pub(crate) mod rig;
 
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use headwater_media::fmp4::cenc::{self, Encryption, Scheme};
 use headwater_media::fmp4::read::{read_fragments, read_init};
@@ -10,8 +11,10 @@ use headwater_media::{DiscontinuitySeq, WallTime};
 use rig::{Cadence, Rig};
 
 use super::playlist::{render, skippable};
+use super::protection::Keys;
 use super::snapshot::{Find, Reload, Snapshot};
 use super::window::WindowOptions;
+use super::{Encoding, Flavour, Version};
 
 /// Frame durations at 90 kHz for 24, 25, 29.97, 30, 50, 59.94 and 60 fps.
 const CADENCES: [(u32, u32); 7] =
@@ -374,6 +377,29 @@ fn ten_segments_are_listed_and_parts_for_the_last_three_target_durations() {
     assert_eq!(with_parts, [12, 13, 14]);
     assert_eq!(lines(&text, "#EXT-X-PROGRAM-DATE-TIME").len(), 10);
     assert_eq!(lines(&text, "#EXT-X-MAP"), ["#EXT-X-MAP:URI=\"init-0.mp4\""]);
+}
+
+#[test]
+fn the_parts_that_players_wait_for_stay_listed_while_a_publisher_catches_up() {
+    #[allow(clippy::disallowed_methods, reason = "an origin for virtual time")]
+    let start = Instant::now();
+    let mut version = Version::default();
+    let mut first_with_parts = |snapshot, second| {
+        version = version.next(snapshot, Keys::default(), start + Duration::from_secs(second));
+        let (text, _) = version.playlist(Flavour::Full, Encoding::Identity, Vec::new).unwrap();
+        parts_by_segment(str::from_utf8(&text).unwrap()).into_keys().next().unwrap()
+    };
+    let mut rig = Rig::video(Cadence::Steady(3_000, 1));
+    rig.group_of_seconds(2);
+    rig.group_of_seconds(2);
+    assert_eq!(first_with_parts(rig.now(), 0), 0);
+    // After a pause of 10 s, five segments come at once.
+    for _ in 0..5 {
+        rig.group_of_seconds(2);
+        first_with_parts(rig.now(), 10);
+    }
+    let later: Vec<_> = (10..=16).map(|second| first_with_parts(rig.now(), second)).collect();
+    assert_eq!(later, [1, 1, 1, 1, 1, 1, 4]);
 }
 
 #[test]

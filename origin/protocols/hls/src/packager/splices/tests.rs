@@ -30,7 +30,7 @@ fn playlist(
     video: Option<&Snapshot>,
 ) -> String {
     let siblings = Siblings { ad_breaks: breaks.to_vec().into(), ..Siblings::default() };
-    render_with_keys(snapshot, skip, (&siblings, video), &Keys::default()).unwrap()
+    render_with_keys(snapshot, skip, (&siblings, video), &Keys::default(), None).unwrap()
 }
 
 /// Segments by number, date ranges as `(EVENT` and `EVENT)`, and the other marks by name.

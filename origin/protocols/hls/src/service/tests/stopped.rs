@@ -15,6 +15,23 @@ async fn a_switch_to_an_unsupported_codec_fails_waiting_requests() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_pause_right_after_a_segment_changes_the_playlist_only_when_it_lasts() {
+    let server = Server::new();
+    let mut video = server.video();
+    video.group_of_seconds(2);
+    video.group_of_seconds(2);
+    video.begin();
+    server.settle().await;
+    let playlist = async || server.get("/hls/a/-/video/index.m3u8").await.text().to_owned();
+    let before = playlist().await;
+    assert_eq!(before.matches("#EXTINF").count(), 1, "{before}");
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    assert_eq!(playlist().await, before);
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert_eq!(playlist().await.matches("#EXTINF").count(), 2);
+}
+
+#[tokio::test(start_paused = true)]
 async fn shutdown_fails_current_and_new_waits_with_503() {
     let (server, mut rig) = running().await;
     let next = "/hls/a/-/video/index.m3u8?_HLS_msn=3&_HLS_part=2";
