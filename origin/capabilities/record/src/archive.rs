@@ -34,7 +34,7 @@ use crate::timeline::{Selection, Timeline};
 /// Concurrent requests of one operation.
 pub(crate) const REQUESTS_MAX: usize = 16;
 /// Viewers who poll a playlist share a listing for this long.
-const LISTING_CACHE: Duration = Duration::from_millis(500);
+pub(crate) const LISTING_CACHE: Duration = Duration::from_millis(500);
 /// A listing starts at a multiple of this date, so that viewers share it.
 const LISTING_STEP_MICROS: i64 = 3_600_000_000;
 const CHECK_TIMEOUT: Duration = Duration::from_secs(8);

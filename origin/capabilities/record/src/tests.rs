@@ -105,6 +105,21 @@ async fn a_download_is_not_resumed_with_another_file_after_retention() {
 }
 
 #[tokio::test]
+async fn a_clip_continues_from_a_segment_that_only_another_node_has_listed_yet() {
+    let studio = Studio::start("", &[0, 1]).await;
+    let status_from = async |seconds: &str| {
+        let times = format!("from=1970-01-01T00:00:{seconds}Z&to=1970-01-01T01:00:00Z");
+        let request = Request::get(format!("/vod/cam/-/video.m3u8?{times}"));
+        studio.node.respond(OPERATOR, request, "").await.status()
+    };
+    assert_eq!(status_from("02.400").await, 200);
+    let elsewhere = Archive::open(&studio.folder, &[]).unwrap();
+    Stored::in_archive(elsewhere, &[("video", &[0, 1, 2, 3])]).await;
+    assert_eq!(status_from("05.600").await, 200);
+    assert_eq!(status_from("30.000").await, 404);
+}
+
+#[tokio::test]
 async fn a_storage_that_is_frozen_or_broken_is_named_and_the_others_are_listed() {
     let Studio { node, service, folder, .. } = Studio::start("", &[0, 1]).await;
     std::fs::write(format!("{folder}/file"), "").unwrap();

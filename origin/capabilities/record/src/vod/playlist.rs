@@ -9,13 +9,13 @@ use headwater_access::shares::Turn;
 use headwater_http::body_guard::guarded;
 use headwater_http::{Problem, params};
 use headwater_media::captions::webvtt;
-use http::Method;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
+use http::{Method, StatusCode};
 
 use super::problems::{not_made, not_preloaded, not_served, nothing_stored, too_long};
 use super::progress::Progress;
 use super::{Held, Visit, target};
-use crate::archive::{SelectedFiles, Windows};
+use crate::archive::{LISTING_CACHE, SelectedFiles, Windows};
 use crate::index::Track;
 use crate::playlist::{LongPlaylist, multivariant};
 use crate::survey::Survey;
@@ -57,7 +57,22 @@ fn in_language(lines: String, language: Option<&str>) -> String {
     language.map(|language| webvtt::playlist(&lines, &format!("~{language}.vtt"))).unwrap_or(lines)
 }
 
+/// A player may continue a clip from a segment that it knows from another node's newer listing. So a
+/// clip's track is missing only if the next listing lacks it too.
 pub(super) async fn respond(visit: &Visit<'_>, archive: Arc<Archive>) -> Result<Response, Problem> {
+    let target = &visit.target;
+    let (selection, _) = target::select(visit.recordings, target, visit.parts)?;
+    let is_track_of_clip = matches!(selection, Selection::Clip(..)) && !target.is_multivariant();
+    match respond_as_listed(visit, Arc::clone(&archive)).await {
+        Err(problem) if is_track_of_clip && problem.status() == StatusCode::NOT_FOUND => {
+            tokio::time::sleep(LISTING_CACHE).await;
+            respond_as_listed(visit, archive).await
+        }
+        answer => answer,
+    }
+}
+
+async fn respond_as_listed(visit: &Visit<'_>, archive: Arc<Archive>) -> Result<Response, Problem> {
     let target = &visit.target;
     let (selection, query) = target::select(visit.recordings, target, visit.parts)?;
     let (name, language) =
