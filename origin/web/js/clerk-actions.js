@@ -221,6 +221,7 @@ export class Actions {
       // The server refuses this for a lot with a bidder's own bid, so only another lot could be a surprise.
       const isMeant = lot.lot === seen.lot.lot || this.#desk.guard.knows(lot, seen.pressedAt);
       if (!isMeant) throw new Error(`Not put back: ${JUST_CHANGED}`);
+      if (this.#book.secretsOf(lot)?.revision !== lot.revision) await this.#sale.refresh(lot.lot);
       if (this.#book.secretsOf(lot)?.history.some(({ source }) => source !== 'max')) {
         throw new Error('Not put back: the lot has bids. U takes a wrong one back; H sells a reopened lot again.');
       }
