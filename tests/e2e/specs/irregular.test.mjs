@@ -58,12 +58,28 @@ function startPlayer([name, url]) {
   return window.play(name, url);
 }
 
+/** hls.js far from the node and fallen behind: it loads segments well after they are listed, and init sections slowly. */
+async function openDistantHlsJs() {
+  const page = await openPlayer(fixture.browser, fixture.players, 'hls.js');
+  await page.evaluate(() => {
+    window.hlsConfig = { lowLatencyMode: false, maxMaxBufferLength: 1, liveSyncDuration: 5 };
+  });
+  await page.route('**/init-*.mp4', async (request) => {
+    await sleep(300);
+    await request.continue();
+  });
+  return page;
+}
+
 /** Opens a player, and waits for its first frame. */
 async function play(node, stream, player, route = `hls/${stream}/index.m3u8`) {
   let page;
   if (player === 'library' || player === 'webrtc') {
     const attributes = { src: `${node.url}/${stream}`, protocol: player === 'library' ? 'http' : 'webrtc' };
     page = await openSite({ ...fixture, node }, `irregular-${player}`, attributes);
+  } else if (player === 'distant hls.js') {
+    page = await openDistantHlsJs();
+    await page.evaluate(startPlayer, ['hls.js', `${node.url}/${route}`]);
   } else {
     page = await openPlayer(fixture.browser, fixture.players, player);
     await page.evaluate(startPlayer, [player, `${node.url}/${route}`]);
@@ -300,13 +316,17 @@ test('video that changes its size where a keyframe was expected', async () => {
   runFfmpeg(`-f concat -safe 0 -i ${folder}/sizes.txt -c copy ${folder}/sizes.flv`);
   const show = await publish(fixture.node, 'live/sizes', `${folder}/sizes.flv`);
   const [videoJs, ...players] = await playAll(show, ['video.js (segments)', ...HTTP_PLAYERS]);
+  await show.at(6.5);
+  const distant = await play(show.node, show.stream, 'distant hls.js');
   await show.at(12);
   await assertPlaying(players);
   await assertInitsLoaded(players);
   await show.at(16);
   await close(players, 2);
-  // It is some seconds behind, and loads the gap of the skipped number.
-  await until('Video.js shows the new size', async () => (await videoJs.state()).width > 128, 5000);
+  // These are some seconds behind, and meet the gap of the skipped number as a whole segment.
+  for (const { name, state } of [videoJs, distant]) {
+    await until(`${name} shows the new size`, async () => (await state()).width > 128, 5000);
+  }
   await finish(show, 4);
 });
 

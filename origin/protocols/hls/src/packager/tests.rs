@@ -513,9 +513,13 @@ fn gaps_before_a_discontinuity_continue_the_dates_before_them() {
 }
 
 #[test]
-fn only_a_single_gap_follows_the_discontinuity() {
-    let change = "#EXT-X-DISCONTINUITY\n#EXT-X-MAP:URI=\"init-1.mp4\"\n";
-    for (skipped, before) in [(1, "\n0.m4s\n"), (2, "\n2.m4s?gap=1\n")] {
+fn only_a_single_gap_follows_the_discontinuity_and_none_has_the_new_init_section() {
+    let (discontinuity, map) = ("#EXT-X-DISCONTINUITY", "#EXT-X-MAP:URI=\"init-1.mp4\"");
+    let cases = [
+        (1, vec!["0.m4s", discontinuity, "1.m4s?gap=1", map, "2.m4s"]),
+        (2, vec!["0.m4s", "1.m4s?gap=1", "2.m4s?gap=1", discontinuity, map, "3.m4s"]),
+    ];
+    for (skipped, expected) in cases {
         let mut rig = Rig::video(Cadence::Steady(3_000, 1));
         rig.group_of_seconds(2);
         rig.end_group();
@@ -524,8 +528,8 @@ fn only_a_single_gap_follows_the_discontinuity() {
         rig.config_version += 1;
         rig.group_of_seconds(2);
         let text = text(&rig.end_group());
-        assert!(text.contains(&format!("{before}{change}")), "{text}");
-        assert_eq!(text.matches(change).count(), 1, "{text}");
+        let matters = |line: &&str| !line.starts_with('#') || [discontinuity, map].contains(line);
+        assert_eq!(text.lines().filter(matters).collect::<Vec<_>>(), expected, "{text}");
         assert_eq!(lines(&text, "#EXT-X-GAP").len() as u64, skipped, "{text}");
     }
 }

@@ -199,7 +199,7 @@ impl Window {
     }
 
     fn open(&mut self, header: &GroupHeader, init: Arc<Init>) {
-        self.fill_gap(header, &init);
+        self.fill_gap(header);
         self.segments.push_back(Retained {
             segment: Arc::new(Segment {
                 seq: header.seq,
@@ -234,7 +234,10 @@ impl Window {
 
     /// Lists the sequence numbers between the last segment and `header` as gaps, or restarts the
     /// playlist if there are too many.
-    fn fill_gap(&mut self, header: &GroupHeader, next_init: &Arc<Init>) {
+    ///
+    /// Gaps keep the last segment's init section. hls.js would still be loading a new one when it
+    /// gets to the next segment, and then abort each request for it with the following one.
+    fn fill_gap(&mut self, header: &GroupHeader) {
         let Some(retained) = self.segments.back() else { return };
         let last = Arc::clone(&retained.segment);
         let missing = header.seq.0 - last.seq.0 - 1;
@@ -250,11 +253,11 @@ impl Window {
         }
         let each = self.gap_length(header, missing);
         let end_ticks = self.segments.back().and_then(|last| last.end_ticks(header));
-        let (discontinuity, init, date) = if self.begins_discontinuity_with_gap(header) {
+        let (discontinuity, date) = if self.begins_discontinuity_with_gap(header) {
             let lead = each.micros() + self.composition_offset.unwrap_or(0);
-            (header.discontinuity, next_init, header.wall.plus_micros(-lead))
+            (header.discontinuity, header.wall.plus_micros(-lead))
         } else {
-            (last.discontinuity, &last.init, last.wall.plus_micros(last.micros()))
+            (last.discontinuity, last.wall.plus_micros(last.micros()))
         };
         self.closing = false;
         for number in 0..missing {
@@ -267,7 +270,7 @@ impl Window {
                 discontinuity,
                 wall: date.plus_micros(before * each.micros()),
                 expected_frames: None,
-                init: Arc::clone(init),
+                init: Arc::clone(&last.init),
                 state: SegmentState::Gap(each),
                 parts: Vec::new(),
             };

@@ -19,10 +19,12 @@ pub(super) fn reply(stream: &StreamRenditions, name: &str, msn: u64, request: &H
     }
 }
 
-/// The part that follows segment `msn`, if that is a gap which begins a discontinuity.
+/// The part that follows segment `msn`, if that is a gap which begins a discontinuity. The gap is listed
+/// with the old init section, so the part brings its own.
 fn part_after_gap(snapshot: &Snapshot, msn: u64) -> Option<Rope> {
     let gap = snapshot.find(msn).filter(|segment| segment.is_gap())?;
     let before = snapshot.find(msn.checked_sub(1)?)?;
-    let part = snapshot.find(msn + 1)?.parts.first()?;
-    (gap.discontinuity != before.discontinuity).then(|| part.data.clone())
+    let next = snapshot.find(msn + 1)?;
+    let part = next.parts.first()?;
+    (gap.discontinuity != before.discontinuity).then(|| Rope::concat([&next.init.data, &part.data]))
 }

@@ -158,7 +158,12 @@ async fn a_browser_gets_the_next_part_for_a_gap_that_begins_a_discontinuity() {
     let path = "/hls/a/-/video/3.m4s?gap=1";
     let gap = server.get_with(path, &browser).await;
     assert_eq!((gap.status, gap.header(CACHE_CONTROL)), (200, "no-store"));
-    assert_eq!(gap.body, server.get("/hls/a/-/video/4.0.m4s").await.body);
+    let playlist = server.get("/hls/a/-/video/index.m3u8").await;
+    let (_, map) = playlist.text().rsplit_once("#EXT-X-MAP:URI=\"").unwrap();
+    let (init_name, _) = map.split_once('"').unwrap();
+    let init = server.get(&format!("/hls/a/-/video/{init_name}")).await;
+    let part = server.get("/hls/a/-/video/4.0.m4s").await;
+    assert_eq!(gap.body, [init.body, part.body].concat());
     assert_eq!(server.get(path).await.text(), "", "other players would show the part twice");
     for other in ["0", "1", "99"] {
         let path = format!("/hls/a/-/video/{other}.m4s?gap=1");
