@@ -198,8 +198,7 @@ export class Actions {
    * @param {Sale} terms
    */
   async #askAboutMaximum(lot, terms) {
-    if (this.#book.secretsOf(lot)?.revision !== lot.revision) await this.#sale.refresh(lot.lot);
-    const secrets = this.#book.secretsOf(lot);
+    const secrets = await this.#book.latestSecretsOf(lot);
     if (secrets?.bid !== lot.bid) throw new Error(`Nothing undone: ${JUST_CHANGED}`);
     const maximum = secrets.maximums.find(({ goes_with_bid: goesWithBid }) => goesWithBid);
     if (!maximum) return null;
@@ -221,8 +220,8 @@ export class Actions {
       // The server refuses this for a lot with a bidder's own bid, so only another lot could be a surprise.
       const isMeant = lot.lot === seen.lot.lot || this.#desk.guard.knows(lot, seen.pressedAt);
       if (!isMeant) throw new Error(`Not put back: ${JUST_CHANGED}`);
-      if (this.#book.secretsOf(lot)?.revision !== lot.revision) await this.#sale.refresh(lot.lot);
-      if (this.#book.secretsOf(lot)?.history.some(({ source }) => source !== 'max')) {
+      const secrets = await this.#book.latestSecretsOf(lot);
+      if (secrets?.history.some(({ source }) => source !== 'max')) {
         throw new Error('Not put back: the lot has bids. U takes a wrong one back; H sells a reopened lot again.');
       }
       return this.#returnToWaiting(lot, seen.pressedAt);

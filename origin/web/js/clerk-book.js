@@ -78,6 +78,15 @@ export class Book {
   }
 
   /**
+   * As `secretsOf`, but fetches them first if they are older than the lot. If that fails, they stay as they were.
+   * @param {Lot} lot
+   */
+  async latestSecretsOf(lot) {
+    if (this.secretsOf(lot)?.revision !== lot.revision) await this.sale.refresh(lot.lot);
+    return this.secretsOf(lot);
+  }
+
+  /**
    * Fetches a lot again, with one request at a time however fast it changes.
    * @param {string} name
    */

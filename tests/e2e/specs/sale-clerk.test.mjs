@@ -278,6 +278,18 @@ test('a late paddle goes to the lot before, and no slip of a key changes a resul
   assert.deepEqual(results, ['sold 31', 'sold 12', 'null null']);
 });
 
+test('a lot with a bid is not put back, also if the console could not fetch its bids', async (t) => {
+  const { house, clerk, bidOnline } = await newSale(t, [{}]);
+  await clerk.next('1');
+  await clerk.page.route('**/lots/1', (request) => request.fulfill({ body: 'not JSON' }));
+  await bidOnline('1', 100);
+  await clerk.reads(100);
+  await clerk.keys('b', /^The lot has bids besides the house's/);
+  await clerk.page.unrouteAll();
+  await clerk.keys('b', /^Not put back: the lot has bids/);
+  assert.equal((await house.must('GET', 'lots/1')).state, 'open');
+});
+
 test('the clerk writes to all, pauses the sale, and counts a lot down', async (t) => {
   const { house, clerk } = await newSale(t, [{ quantity: 12, unit: 'head' }]);
   await clerk.next('1');
