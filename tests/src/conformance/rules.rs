@@ -168,14 +168,17 @@ fn date_times(list: &Playlist, out: &mut Violations) {
     }
 }
 
-/// A change of init section requires a discontinuity.
+/// The init section must not change after a discontinuity's first media. Gaps have none.
 fn maps(list: &Playlist, out: &mut Violations) {
+    let mut has_media = false;
     let mut before: Option<&Segment> = None;
     for segment in &list.segments {
         let same = before.is_none_or(|before| before.map == segment.map);
-        out.unless(same || list.is_discontinuous(segment), || {
+        has_media &= !list.is_discontinuous(segment);
+        out.unless(same || !has_media, || {
             format!("EXT-X-MAP changes at segment {} without a discontinuity", segment.msn)
         });
+        has_media |= !segment.gap;
         before = Some(segment);
     }
     let holds = before.and_then(|last| last.map.as_ref());

@@ -147,6 +147,23 @@ fn a_resolution_change_needs_a_discontinuity_and_the_hinted_map() {
 }
 
 #[test]
+fn a_map_may_follow_a_gap_only_if_that_begins_a_discontinuity() {
+    let hint = "#EXT-X-PRELOAD-HINT:TYPE=PART,URI=\"2.1.m4s\"";
+    let next = "#EXTINF:0.5,\n2.m4s\n#EXT-X-DISCONTINUITY\n\
+                #EXT-X-PROGRAM-DATE-TIME:2026-11-22T22:00:02.400Z\n\
+                #EXT-X-GAP\n#EXTINF:0.001,\n3.m4s\n#EXT-X-MAP:URI=\"init-4.mp4\"\n\
+                #EXT-X-PROGRAM-DATE-TIME:2026-11-22T22:00:02.401Z\n\
+                #EXT-X-PART:DURATION=0.5,URI=\"4.0.m4s\",INDEPENDENT=YES\n\
+                #EXT-X-PRELOAD-HINT:TYPE=PART,URI=\"4.1.m4s\"";
+    let text = GOOD.replace(hint, next);
+    assert_eq!(violations(&text), Vec::<String>::new());
+    let fault = "EXT-X-MAP changes at segment 4 without a discontinuity".to_owned();
+    for tag in ["#EXT-X-DISCONTINUITY\n", "#EXT-X-GAP\n"] {
+        assert!(violations(&text.replace(tag, "")).contains(&fault), "without {tag}");
+    }
+}
+
+#[test]
 fn a_segment_completed_together_with_its_last_part_is_detected() {
     let (open, closed) =
         GOOD.split_at(GOOD.find("#EXT-X-PROGRAM-DATE-TIME:2026-11-22T22:00:01.900Z").unwrap());
