@@ -513,7 +513,7 @@ fn gaps_before_a_discontinuity_continue_the_dates_before_them() {
 }
 
 #[test]
-fn only_a_single_gap_follows_the_discontinuity_and_none_has_the_new_init_section() {
+fn a_long_gap_follows_the_discontinuity_only_alone_and_never_has_the_new_init_section() {
     let (discontinuity, map) = ("#EXT-X-DISCONTINUITY", "#EXT-X-MAP:URI=\"init-1.mp4\"");
     let cases = [
         (1, vec!["0.m4s", discontinuity, "1.m4s?gap=1", map, "2.m4s"]),
@@ -525,12 +525,37 @@ fn only_a_single_gap_follows_the_discontinuity_and_none_has_the_new_init_section
         rig.end_group();
         rig.skip_groups(skipped);
         rig.discontinuity = DiscontinuitySeq(1);
+        rig.wall = rig.wall.plus_micros(4_000_000);
         rig.config_version += 1;
         rig.group_of_seconds(2);
         let text = text(&rig.end_group());
         let matters = |line: &&str| !line.starts_with('#') || [discontinuity, map].contains(line);
         assert_eq!(text.lines().filter(matters).collect::<Vec<_>>(), expected, "{text}");
         assert_eq!(lines(&text, "#EXT-X-GAP").len() as u64, skipped, "{text}");
+    }
+}
+
+/// Audio lacks the number of video that was replaced after one frame, and then the skipped one.
+#[test]
+fn gaps_follow_the_discontinuity_if_they_are_brief() {
+    for (absence, after_discontinuity) in [(0, 2), (100_000, 2), (200_000, 0)] {
+        let mut rig = Rig::video(Cadence::Steady(3_000, 1));
+        // The first frame is decoded at midnight, and shown one frame later.
+        rig.wall = WallTime(951_782_400_033_333);
+        rig.group_of_seconds(2);
+        rig.end_group();
+        rig.skip_groups(2);
+        rig.discontinuity = DiscontinuitySeq(1);
+        rig.wall = rig.wall.plus_micros(2_000_000 + absence);
+        rig.group_of_seconds(2);
+        let text = text(&rig.end_group());
+        let (_, after) = text.split_once("#EXT-X-DISCONTINUITY\n").unwrap();
+        assert_eq!(lines(after, "#EXT-X-GAP").len(), after_discontinuity, "{text}");
+        if absence == 100_000 {
+            let dates = ["02.000000", "02.050000", "02.100000"]
+                .map(|second| format!("#EXT-X-PROGRAM-DATE-TIME:2000-02-29T00:00:{second}Z"));
+            assert_eq!(lines(after, "#EXT-X-PROGRAM-DATE-TIME"), dates, "{text}");
+        }
     }
 }
 

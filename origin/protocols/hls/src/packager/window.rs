@@ -40,6 +40,8 @@ const DELTA_SEGMENTS_MIN: usize = 8;
 /// Maximum number of consecutive gaps. A new owner that could not reach the old one skips the
 /// sequence numbers reserved for it: at most slightly more than 16.
 const GAPS_MAX: u64 = 32;
+/// Gaps that last no longer together stand for numbers that only another track has used.
+const BRIEF_GAPS_MICROS: i64 = 100_000;
 /// A playlist lists at least this many target durations (RFC 8216bis, 6.2.2).
 const TARGET_DURATIONS_MIN: i64 = 3;
 
@@ -80,6 +82,11 @@ struct Retained {
     wall: WallTime,
     /// Expiry on the window's clock; set when the segment leaves the playlist.
     expires: Option<i64>,
+}
+
+/// How long `count` gaps of one length last together.
+fn run_micros(each: MediaDuration, count: u64) -> i64 {
+    each.micros().saturating_mul(i64::try_from(count).unwrap_or(i64::MAX))
 }
 
 impl Window {
@@ -189,13 +196,16 @@ impl Window {
         }
     }
 
-    /// A single gap follows the discontinuity that it meets. Before it, hls.js would load the next
-    /// audio part without waiting for the video's time, and may then load no more audio.
+    /// A single gap, or a brief run of them, follows the discontinuity that it meets. Before it,
+    /// hls.js would load the next audio part without waiting for the video's time, and may then load
+    /// no more audio.
     fn begins_discontinuity_with_gap(&self, header: &GroupHeader) -> bool {
-        self.segments.back().is_some_and(|last| {
-            header.seq.0 - last.segment.seq.0 == 2
-                && header.discontinuity != last.segment.discontinuity
-        })
+        let Some(last) = self.segments.back() else { return false };
+        let missing = header.seq.0 - last.segment.seq.0 - 1;
+        if missing == 0 || header.discontinuity == last.segment.discontinuity {
+            return false;
+        }
+        missing == 1 || run_micros(self.gap_length(header, missing), missing) <= BRIEF_GAPS_MICROS
     }
 
     fn open(&mut self, header: &GroupHeader, init: Arc<Init>) {
@@ -254,7 +264,7 @@ impl Window {
         let each = self.gap_length(header, missing);
         let end_ticks = self.segments.back().and_then(|last| last.end_ticks(header));
         let (discontinuity, date) = if self.begins_discontinuity_with_gap(header) {
-            let lead = each.micros() + self.composition_offset.unwrap_or(0);
+            let lead = run_micros(each, missing) + self.composition_offset.unwrap_or(0);
             (header.discontinuity, header.wall.plus_micros(-lead))
         } else {
             (last.discontinuity, last.wall.plus_micros(last.micros()))

@@ -19,12 +19,15 @@ pub(super) fn reply(stream: &StreamRenditions, name: &str, msn: u64, request: &H
     }
 }
 
-/// The part that follows segment `msn`, if that is a gap which begins a discontinuity. The gap is listed
-/// with the old init section, so the part brings its own.
+/// The part that follows segment `msn`, if that is one of the gaps which begin a discontinuity. They
+/// are listed with the old init section, so the part brings its own.
 fn part_after_gap(snapshot: &Snapshot, msn: u64) -> Option<Rope> {
     let gap = snapshot.find(msn).filter(|segment| segment.is_gap())?;
-    let before = snapshot.find(msn.checked_sub(1)?)?;
-    let next = snapshot.find(msn + 1)?;
+    let media = snapshot.segments.iter().filter(|segment| !segment.is_gap());
+    let before = media.clone().rfind(|segment| segment.seq < gap.seq)?;
+    let next = media.clone().find(|segment| segment.seq > gap.seq)?;
     let part = next.parts.first()?;
-    (gap.discontinuity != before.discontinuity).then(|| Rope::concat([&next.init.data, &part.data]))
+    let is_leading =
+        gap.discontinuity != before.discontinuity && gap.discontinuity == next.discontinuity;
+    is_leading.then(|| Rope::concat([&next.init.data, &part.data]))
 }

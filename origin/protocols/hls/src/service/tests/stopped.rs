@@ -172,6 +172,25 @@ async fn a_browser_gets_the_next_part_for_a_gap_that_begins_a_discontinuity() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_browser_gets_the_next_part_for_each_of_two_brief_gaps_that_begin_a_discontinuity() {
+    let browser = [(http::header::USER_AGENT, "Mozilla/5.0 (X11; Linux x86_64)")];
+    let server = Server::new();
+    let mut video = server.video();
+    video.group_of_seconds(2);
+    let mut video = video.republish(vp9());
+    video.skip_groups(2);
+    video.skip_ticks(-4 * 90_000);
+    video.group_of_seconds(1);
+    server.settle().await;
+    let part = server.get("/hls/a/-/video/3.0.m4s").await;
+    assert_eq!(part.status, 200);
+    for msn in [1, 2] {
+        let gap = server.get_with(&format!("/hls/a/-/video/{msn}.m4s?gap=1"), &browser).await;
+        assert!(gap.body.ends_with(&part.body), "segment {msn}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_rendition_of_a_removed_track_is_unlisted() {
     let (server, mut video) = running().await;
     let mut audio = Rig::on(&server.broadcast, "audio", aac());
