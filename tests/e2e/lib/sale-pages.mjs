@@ -88,6 +88,12 @@ export class Clerk extends SalePage {
     return this.shows({ '#price': euros(price), '#hammer[aria-disabled="false"] kbd': 'H' });
   }
 
+  /** Like `reads`, for a lot's first bid: the console shows the start price before that too. */
+  async readsBid(price) {
+    await this.shows({ '#hammer small': /^(Sell at|Below the reserve)/ });
+    await this.reads(price);
+  }
+
   /** Opens a dialog by its key, and fills one field after the other. */
   async submit(key, ...values) {
     await this.page.keyboard.type(key);

@@ -107,7 +107,7 @@ test('floor bids against a maximum count once each: 400 ms apart, quicker, and o
     await commission(lot, '77', 500);
     await clerk.next(lot);
     await clerk.shows({ '#book': /Paddle 77/ });
-    await clerk.reads(100);
+    await clerk.readsBid(100);
     const link = { offline: false, latency, downloadThroughput: -1, uploadThroughput: -1 };
     await network.send('Network.emulateNetworkConditions', link);
     await clerk.page.keyboard.type('ffffff', { delay: apartMs });
@@ -124,7 +124,7 @@ test('undo and the next bid need no wait, but the hammer waits for the house’s
   await commission('1', '77', 500);
   await clerk.shows({ '#book': /Paddle 77/ });
   await clerk.next('1');
-  await clerk.reads(100);
+  await clerk.readsBid(100);
   await clerk.keys('fffuuf', 'Floor bid of €130.');
   assert.deepEqual(await bidsOn('1'), duel(2));
 
@@ -144,7 +144,7 @@ test('two consoles take one bid once, and keys behind a surprise are refused in 
   const second = await openConsole('tom');
   await commission('1', '77', 500);
   await clerk.next('1');
-  await Promise.all([clerk.reads(100), second.reads(100)]);
+  await Promise.all([clerk.readsBid(100), second.readsBid(100)]);
   const release = await holdBids(second);
   await second.page.keyboard.type('ff');
   await clerk.keys('f', 'Floor bid of €110.');
@@ -199,7 +199,7 @@ test('a lot that was opened by mistake goes back with its commission bid', async
   const { house, clerk, commission } = await newSale(t, [{}]);
   await commission('1', '77', 500);
   await clerk.next('1');
-  await clerk.reads(100);
+  await clerk.readsBid(100);
   await clerk.page.keyboard.type('u');
   await asks(clerk, 'Was the lot opened by mistake?');
   await clerk.keys('b', /^Lot 1 is waiting again/);
@@ -209,7 +209,7 @@ test('a lot that was opened by mistake goes back with its commission bid', async
   await clerk.next('1');
   await clerk.keys('b', /^Lot 1 is waiting again/);
   await clerk.next('1');
-  await clerk.reads(100);
+  await clerk.readsBid(100);
   await clerk.keys('f', 'Floor bid of €110.');
   await clerk.page.keyboard.type('b');
   await clerk.shows({ '#feedback.bad': /./, '#lot-state': 'Open' });
@@ -260,7 +260,7 @@ test('a late paddle goes to the lot before, and no slip of a key changes a resul
   await clerk.keys('31\n', 'Lot 1 goes to Paddle 31.');
 
   await bidOnline('2', 100);
-  await clerk.reads(100);
+  await clerk.readsBid(100);
   await clerk.keys('b', /^Not put back: the lot has bids/);
   await clerk.page.keyboard.type('p');
   await asks(clerk, 'Pass lot 2?');
@@ -283,7 +283,7 @@ test('a lot with a bid is not put back, also if the console could not fetch its 
   await clerk.next('1');
   await clerk.page.route('**/lots/1', (request) => request.fulfill({ body: 'not JSON' }));
   await bidOnline('1', 100);
-  await clerk.reads(100);
+  await clerk.readsBid(100);
   await clerk.keys('b', /^The lot has bids besides the house's/);
   await clerk.page.unrouteAll();
   await clerk.keys('b', /^Not put back: the lot has bids/);
