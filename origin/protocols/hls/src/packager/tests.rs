@@ -493,19 +493,24 @@ fn numbers_skipped_by_a_new_owner_share_the_elapsed_time() {
     assert_eq!(lines(&text, "#EXT-X-MEDIA-SEQUENCE"), ["#EXT-X-MEDIA-SEQUENCE:0"], "{text}");
 }
 
+/// A playlist in which two numbers and `absence` microseconds are missing at a discontinuity.
+fn text_with_two_gaps(absence: i64) -> String {
+    let mut rig = Rig::video(Cadence::Steady(3_000, 1));
+    // The first frame is decoded at midnight, and shown one frame later.
+    rig.wall = WallTime(951_782_400_033_333);
+    rig.group_of_seconds(2);
+    rig.end_group();
+    rig.skip_groups(2);
+    rig.discontinuity = DiscontinuitySeq(1);
+    rig.wall = rig.wall.plus_micros(2_000_000 + absence);
+    rig.group_of_seconds(2);
+    text(&rig.end_group())
+}
+
 #[test]
 fn gaps_before_a_discontinuity_continue_the_dates_before_them() {
     for (absence, second_gap) in [(1_200_000, "02.600000"), (60_000_000, "04.000000")] {
-        let mut rig = Rig::video(Cadence::Steady(3_000, 1));
-        // The first frame is decoded at midnight, and shown one frame later.
-        rig.wall = WallTime(951_782_400_033_333);
-        rig.group_of_seconds(2);
-        rig.end_group();
-        rig.skip_groups(2);
-        rig.discontinuity = DiscontinuitySeq(1);
-        rig.wall = rig.wall.plus_micros(2_000_000 + absence);
-        rig.group_of_seconds(2);
-        let text = text(&rig.end_group());
+        let text = text_with_two_gaps(absence);
         let dates = ["00.000000", "02.000000", second_gap]
             .map(|second| format!("#EXT-X-PROGRAM-DATE-TIME:2000-02-29T00:00:{second}Z"));
         assert_eq!(lines(&text, "#EXT-X-PROGRAM-DATE-TIME")[..3], dates, "{text}");
@@ -539,16 +544,7 @@ fn a_long_gap_follows_the_discontinuity_only_alone_and_never_has_the_new_init_se
 #[test]
 fn gaps_follow_the_discontinuity_if_they_are_brief() {
     for (absence, after_discontinuity) in [(0, 2), (100_000, 2), (200_000, 0)] {
-        let mut rig = Rig::video(Cadence::Steady(3_000, 1));
-        // The first frame is decoded at midnight, and shown one frame later.
-        rig.wall = WallTime(951_782_400_033_333);
-        rig.group_of_seconds(2);
-        rig.end_group();
-        rig.skip_groups(2);
-        rig.discontinuity = DiscontinuitySeq(1);
-        rig.wall = rig.wall.plus_micros(2_000_000 + absence);
-        rig.group_of_seconds(2);
-        let text = text(&rig.end_group());
+        let text = text_with_two_gaps(absence);
         let (_, after) = text.split_once("#EXT-X-DISCONTINUITY\n").unwrap();
         assert_eq!(lines(after, "#EXT-X-GAP").len(), after_discontinuity, "{text}");
         if absence == 100_000 {
