@@ -23,6 +23,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use aws_lc_rs::hmac;
+use headwater_system::buffers;
 use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use quinn::{
     ConnectionError, EndpointConfig, IdleTimeout, MtuDiscoveryConfig, TransportConfig, VarInt,
@@ -317,10 +318,8 @@ fn bind(
 /// it.
 fn socket(listen: SocketAddr) -> io::Result<std::net::UdpSocket> {
     let socket = Socket::new(Domain::for_address(listen), Type::DGRAM, Some(Protocol::UDP))?;
-    socket.set_recv_buffer_size(SOCKET_BUFFER)?;
-    socket.set_send_buffer_size(SOCKET_BUFFER)?;
-    // Linux reports twice what it grants.
-    let granted = socket.recv_buffer_size()? / 2;
+    let granted = buffers::grow_receive(&socket, SOCKET_BUFFER)?;
+    buffers::grow_send(&socket, SOCKET_BUFFER)?;
     if granted < SOCKET_BUFFER {
         tracing::info!(
             granted,

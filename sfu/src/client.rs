@@ -126,9 +126,7 @@ impl Client {
     ) -> Result<(Self, String), ClientError> {
         let (socket, started) =
             (UdpSocket::bind((local, 0)).await.map_err(failed)?, Instant::now());
-        socket2::SockRef::from(&socket)
-            .set_recv_buffer_size(SOCKET_BUFFER_BYTES)
-            .map_err(failed)?;
+        headwater_system::buffers::grow_receive(&socket, SOCKET_BUFFER_BYTES).map_err(failed)?;
         let config =
             RtcConfig::new().set_crypto_provider(Arc::new(str0m::crypto::from_feature_flags()));
         let config = config.clear_codecs().enable_h264(true).enable_opus(true, false);

@@ -35,6 +35,7 @@ export const CONCERNS = {
   'origin/capabilities/sports/': 'data match sports',
   'origin/protocols/srt/': 'access backup badlink data matrix remotes protocols::srt::',
   'origin/base/sale/': 'match rooms cluster::rooms::',
+  'origin/base/system/': 'https-load operations renditions protocols::srt::',
   'origin/base/tls/': 'https-load tokens access::changes:: access::cluster:: access::tls::',
   'origin/protocols/transcode/':
     'irregular fallback library recorded renditions cluster::renditions:: protocols::renditions::',

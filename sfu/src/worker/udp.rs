@@ -7,6 +7,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use headwater_system::buffers;
 use quinn_udp::{Transmit, UdpSocketState};
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
@@ -40,8 +41,8 @@ impl UdpSender {
         let state = UdpSocketState::new((&*socket).into())?;
         // The kernel caps these at its own limit, which is not an error.
         for result in [
-            state.set_recv_buffer_size((&*socket).into(), buffer_bytes),
-            state.set_send_buffer_size((&*socket).into(), buffer_bytes),
+            buffers::grow_receive(&*socket, buffer_bytes).map(drop),
+            buffers::grow_send(&*socket, buffer_bytes),
         ] {
             if let Err(error) = result {
                 tracing::debug!(%error, "cannot set the socket buffer size");

@@ -7,7 +7,7 @@ use crate::{read_toml, root};
 
 /// The folders of the crates, from the bottom up. A crate depends only on those in earlier layers.
 const LAYERS: &[&[&str]] = &[
-    &["media", "origin/base/tls", "origin/base/sale"],
+    &["media", "origin/base/system", "origin/base/tls", "origin/base/sale"],
     &["sfu", "relay", "cluster", "origin/base/access"],
     &["origin/base/live"],
     &[
@@ -40,19 +40,20 @@ const CAPABILITIES: &[&str] = &[
 
 /// Crates that may use less than the layers below them.
 const NARROW: &[(&str, &[&str])] = &[
+    ("origin/base/system", &[]),
     ("origin/base/tls", &[]),
     ("origin/base/sale", &[]),
-    ("sfu", &["media"]),
+    ("sfu", &["media", "system"]),
     ("relay", &["media"]),
-    ("cluster", &["media"]),
+    ("cluster", &["media", "system"]),
     ("origin/base/access", &["media"]),
     ("origin/base/live", &["access", "media"]),
-    ("origin/protocols/srt", &["access", "live", "media"]),
+    ("origin/protocols/srt", &["access", "live", "media", "system"]),
     ("origin/protocols/rtmp", &["access", "live", "media"]),
     ("origin/protocols/hls", &["access", "live", "media"]),
-    ("origin/protocols/transcode", &["live", "media"]),
-    ("origin/node/http", &["access", "hls", "live", "media"]),
-    ("loadtest", &["media", "relay", "rtmp"]),
+    ("origin/protocols/transcode", &["live", "media", "system"]),
+    ("origin/node/http", &["access", "hls", "live", "media", "system"]),
+    ("loadtest", &["media", "relay", "rtmp", "system"]),
 ];
 
 fn manifest(folder: &str) -> toml::Table {

@@ -4,7 +4,6 @@ use std::io::{self, IoSlice, Read as _, Write as _};
 use std::sync::Arc;
 
 use mio::net::TcpStream;
-use rustix::net::RecvFlags;
 use socket2::{Domain, Protocol, Socket, Type};
 
 use super::client::{Body, ClientId, Failure};
@@ -163,10 +162,7 @@ impl<T> Connection<T> {
         let wanted = wanted.min(scratch.len());
         let buffer = scratch.get_mut(..wanted).unwrap_or_default();
         let read = match remaining {
-            // The kernel discards the bytes without copying them (tcp(7)).
-            Some(_) => rustix::net::recv(&self.stream, buffer, RecvFlags::TRUNC)
-                .map(|(_, count)| count)
-                .map_err(io::Error::from),
+            Some(_) => headwater_system::discard(&self.stream, buffer),
             None => self.stream.read(buffer),
         };
         let count = match read {

@@ -84,15 +84,9 @@ impl Disk for Folder {
         file.sync_data()
     }
 
-    #[cfg(target_os = "linux")]
     fn forget_cache(&self, file: &str) -> io::Result<()> {
-        let forget = |file| Ok(rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed)?);
-        unless_missing(File::open(self.0.join(file)).and_then(forget), ())
-    }
-
-    #[cfg(not(target_os = "linux"))]
-    fn forget_cache(&self, _: &str) -> io::Result<()> {
-        Ok(())
+        let opened = File::open(self.0.join(file));
+        unless_missing(opened.and_then(|file| headwater_system::forget_cache(&file)), ())
     }
 
     fn has(&self, file: &str) -> io::Result<bool> {

@@ -9,7 +9,6 @@ mod context;
 pub mod gather;
 pub mod measure;
 pub mod meeting;
-pub mod memory;
 mod metric_help;
 pub mod metrics;
 pub mod own_changes;

@@ -69,7 +69,7 @@ pub fn render() -> String {
     write_family(
         &mut text,
         "headwater_process_cpu_seconds_total",
-        cpu_seconds().map(|seconds| (String::new(), seconds)),
+        [(String::new(), cpu_seconds())],
     );
     text
 }
@@ -95,40 +95,26 @@ pub fn write_family(
     text.push('\n');
 }
 
-fn status_field(name: &str) -> Option<f64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix(name))?;
-    line.split_ascii_whitespace().next()?.parse().ok()
-}
-
 pub fn resident_bytes() -> Option<f64> {
-    status_field("VmRSS:").map(|kib| kib * 1_024.0)
+    headwater_system::resident_bytes().map(|bytes| bytes as f64)
 }
 
-/// Records memory, file descriptors and threads, if `/proc` is available.
+/// Records memory, file descriptors and threads, where the system tells them.
 fn record_process() {
     if let Some(bytes) = resident_bytes() {
         metrics::gauge!("headwater_process_resident_memory_bytes").set(bytes);
     }
-    if let Some(threads) = status_field("Threads:") {
-        metrics::gauge!("headwater_process_threads").set(threads);
+    if let Some(threads) = headwater_system::thread_count() {
+        metrics::gauge!("headwater_process_threads").set(threads as f64);
     }
-    if let Ok(entries) = std::fs::read_dir("/proc/self/fd") {
-        metrics::gauge!("headwater_process_open_fds").set(entries.count() as f64);
+    if let Some(files) = headwater_system::open_file_count() {
+        metrics::gauge!("headwater_process_open_fds").set(files as f64);
     }
 }
 
 /// User and system CPU time of all threads.
-pub fn cpu_seconds() -> Option<f64> {
-    /// `USER_HZ`, 100 on every Linux that Rust supports.
-    const TICKS_PER_SECOND: f64 = 100.0;
-    let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
-    // The command name in parentheses may contain anything, so count fields after it.
-    let (_, fields) = stat.rsplit_once(')')?;
-    let mut fields = fields.split_ascii_whitespace().skip(11);
-    let user: f64 = fields.next()?.parse().ok()?;
-    let system: f64 = fields.next()?.parse().ok()?;
-    Some((user + system) / TICKS_PER_SECOND)
+pub fn cpu_seconds() -> f64 {
+    headwater_system::cpu_time().as_secs_f64()
 }
 
 fn descriptions() -> impl Iterator<Item = &'static (&'static str, &'static str)> {

@@ -240,7 +240,7 @@ impl<S: Service> Connection<S> {
 
     async fn serve(self, stream: TcpStream) {
         let (peer, options) = (self.peer, self.options);
-        let user_timeout = SockRef::from(&stream).set_tcp_user_timeout(Some(options.write_timeout));
+        let user_timeout = headwater_system::end_when_stalled(&stream, options.write_timeout);
         if let Err(error) = stream.set_nodelay(true).and(user_timeout) {
             tracing::debug!(%error, "cannot set TCP_NODELAY or TCP_USER_TIMEOUT");
         }

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use std::io::{self, IoSliceMut};
 use std::net::{IpAddr, SocketAddr};
 
+use headwater_system::buffers;
 use quinn_udp::{RecvMeta, Transmit, UdpSocketState};
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::io::Interest;
@@ -112,10 +113,8 @@ pub(super) fn open(options: &SrtOptions) -> io::Result<UdpSocket> {
         socket.set_only_v6(false)?;
     }
     socket.set_nonblocking(true)?;
-    socket.set_recv_buffer_size(options.receive_buffer)?;
-    socket.set_send_buffer_size(options.send_buffer)?;
-    // Linux reports twice what it grants.
-    let granted = socket.recv_buffer_size()? / 2;
+    let granted = buffers::grow_receive(&socket, options.receive_buffer)?;
+    buffers::grow_send(&socket, options.send_buffer)?;
     if granted < options.receive_buffer {
         tracing::warn!(
             granted,

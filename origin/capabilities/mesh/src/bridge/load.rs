@@ -25,7 +25,7 @@ impl LoadMeter {
     fn now(cores: f64) -> Self {
         Self {
             sampled_at: Instant::now(),
-            cpu_seconds: headwater_context::metrics::cpu_seconds().unwrap_or_default(),
+            cpu_seconds: headwater_context::metrics::cpu_seconds(),
             sent_bytes: sent_bytes(),
             cores,
         }
@@ -85,7 +85,7 @@ Inter-|   Receive                                                |  Transmit
     fn a_busy_node_reports_cpu_load() {
         let mut meter = LoadMeter::new();
         // The kernel counts in hundredths of a second.
-        let used = || headwater_context::metrics::cpu_seconds().unwrap();
+        let used = headwater_context::metrics::cpu_seconds;
         let before = used();
         while used() < before + 0.05 {}
         let load = meter.sample(3);

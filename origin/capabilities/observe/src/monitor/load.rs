@@ -62,7 +62,7 @@ pub(super) fn uplink(context: &Context, probes: &Probes) -> f64 {
 }
 
 fn memory_limit() -> Option<f64> {
-    headwater_context::memory::container_limit().map(|bytes| bytes as f64)
+    headwater_system::memory::container_limit().map(|bytes| bytes as f64)
 }
 
 pub fn warn_of_little_memory() {

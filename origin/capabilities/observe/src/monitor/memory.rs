@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use headwater_context::{Context, memory, metrics};
+use headwater_context::{Context, metrics};
 use headwater_media::StreamName;
 
 /// What a stream's window takes, by the bytes of its media.
@@ -19,7 +19,7 @@ pub(super) struct MemoryGuard {
 impl MemoryGuard {
     /// `bitrates` are those of this node's publishers.
     pub(super) async fn check(&mut self, context: &Context, bitrates: HashMap<StreamName, u64>) {
-        let usable = memory::usable_bytes().ok();
+        let usable = headwater_system::usable_memory_bytes().ok();
         self.check_with(context, &bitrates, usable, metrics::resident_bytes).await;
     }
 
@@ -38,7 +38,7 @@ impl MemoryGuard {
         let spare = || Some(allowed? - resident()? - coming);
         if spare().is_some_and(|bytes| bytes <= 0.0) {
             // A panic there changes nothing here.
-            let _ = tokio::task::spawn_blocking(return_free_memory).await;
+            let _ = tokio::task::spawn_blocking(headwater_system::return_free_memory).await;
         }
         let spare = spare().map_or(i64::MAX, |bytes| bytes as i64);
         let streams = context.streams.list().iter().map(|it| it.name().clone()).collect();
@@ -69,18 +69,6 @@ fn growth(bitrate: u64, age: Duration, window: Duration) -> f64 {
     let is_measured = bitrate > 0 || age > Duration::from_secs(3);
     let bitrate = if is_measured { bitrate } else { USUAL_BITRATE };
     bitrate as f64 / 8.0 * window.saturating_sub(age).as_secs_f64() * OVERHEAD
-}
-
-/// glibc keeps freed memory, which would count as used long after a crowd has left.
-fn return_free_memory() {
-    #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    {
-        #[allow(unsafe_code, reason = "the function takes no pointer, and any thread may call it")]
-        unsafe extern "C" {
-            safe fn malloc_trim(pad: usize) -> std::ffi::c_int;
-        }
-        malloc_trim(0);
-    }
 }
 
 #[cfg(test)]

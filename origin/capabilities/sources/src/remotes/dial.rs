@@ -61,8 +61,7 @@ pub(super) async fn connect(
         .map_err(|_| anyhow!(NO_ANSWER))??;
     tcp.set_nodelay(true)?;
     // Our own buffer would hide for minutes that the other side takes nothing.
-    #[cfg(target_os = "linux")]
-    socket2::SockRef::from(&tcp).set_tcp_user_timeout(Some(TIMEOUT))?;
+    headwater_system::end_when_stalled(&tcp, TIMEOUT)?;
     let peer = tcp.peer_addr()?;
     if !has_tls {
         return Ok((Box::new(tcp), peer));

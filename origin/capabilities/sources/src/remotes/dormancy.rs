@@ -9,7 +9,6 @@ mod machine;
 use std::time::Duration;
 
 use headwater_config::{Tree, When};
-use headwater_context::memory;
 use headwater_media::{Broadcast, StreamName};
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -55,7 +54,7 @@ impl DormantMemory {
         unused: Duration,
     ) -> Option<SleepReason> {
         let now = Instant::now();
-        let machine_bytes = self.machine.lock().bytes(memory::usable_bytes, now);
+        let machine_bytes = self.machine.lock().bytes(headwater_system::usable_memory_bytes, now);
         let percent_bytes = (machine_bytes / 100).max(1);
         let limit = match limits.ready_sources {
             ReadySources::Auto => percent_bytes * u64::from(limits.dormant_memory_share),

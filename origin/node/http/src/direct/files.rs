@@ -1,16 +1,14 @@
-//! Copies popular segments to unnamed temporary files, from which `sendfile` sends them without a
-//! copy for each client.
+//! Copies popular segments to where the system sends them most cheaply: on Linux, to unnamed
+//! temporary files.
 
 use std::collections::HashMap;
-use std::fs::File;
-use std::io::{self, Write as _};
-use std::os::fd::OwnedFd;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use headwater_hls::packager::Rope;
+use headwater_system::SharedBody;
 use parking_lot::Mutex;
-use rustix::fs::{MemfdFlags, Mode, OFlags};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// A smaller body is copied faster than a further system call takes.
@@ -42,7 +40,7 @@ struct State {
 
 /// A file that never changes: sockets refer to its pages until the client has them.
 pub(super) struct BodyFile {
-    pub(super) file: File,
+    pub(super) file: SharedBody,
     /// Keeps the addresses of its pieces from being reused.
     pub(super) body: Rope,
     _permit: OwnedSemaphorePermit,
@@ -80,7 +78,7 @@ impl BodyFiles {
     /// Offers a file of `body` for [`LIFETIME`]. Writing and closing it may wait for a disk.
     async fn keep(self: Arc<Self>, key: Key, body: Rope, permit: OwnedSemaphorePermit) {
         let written = tokio::task::spawn_blocking(move || {
-            write(&body).map(|file| BodyFile { file, body, _permit: permit })
+            SharedBody::new(body.to_bytes()).map(|file| BodyFile { file, body, _permit: permit })
         });
         match written.await.map_err(io::Error::from).flatten() {
             Ok(file) => drop(self.state.lock().files.insert(key, Some(Arc::new(file)))),
@@ -97,22 +95,10 @@ fn has_same_pieces(one: &Rope, other: &Rope) -> bool {
     one.len() == other.len() && one.iter().zip(other).all(|(a, b)| std::ptr::eq(&**a, &**b))
 }
 
-/// Prefers the temporary folder to a file in memory: ext4 and XFS cache large pages, which are a
-/// third cheaper to send. They make these only for a large write.
-fn write(body: &Rope) -> io::Result<File> {
-    let bytes = body.to_bytes();
-    let fill = |opened: rustix::io::Result<OwnedFd>| {
-        let mut file = File::from(opened?);
-        file.write_all(&bytes).map(|()| file)
-    };
-    let flags = OFlags::TMPFILE | OFlags::RDWR | OFlags::EXCL | OFlags::CLOEXEC;
-    fill(rustix::fs::open(std::env::temp_dir(), flags, Mode::RUSR))
-        .or_else(|_| fill(rustix::fs::memfd_create("segment", MemfdFlags::CLOEXEC)))
-}
-
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::FileExt as _;
+    use std::io::Read as _;
+    use std::os::unix::net::UnixStream;
 
     use bytes::Bytes;
 
@@ -122,6 +108,18 @@ mod tests {
 
     fn piece(byte: u8) -> Bytes {
         vec![byte; BODY_BYTES_MIN as usize].into()
+    }
+
+    fn content(file: &BodyFile) -> Vec<u8> {
+        let (sender, mut receiver) = UnixStream::pair().unwrap();
+        sender.set_nonblocking(true).unwrap();
+        let mut content = vec![0; file.body.len() as usize];
+        let mut rest = content.as_mut_slice();
+        while !rest.is_empty() {
+            let count = file.file.send_rest(&sender, rest.len()).unwrap();
+            receiver.read_exact(rest.split_off_mut(..count).unwrap()).unwrap();
+        }
+        content
     }
 
     /// Requests `body` until it is popular, and lets its file be written.
@@ -139,9 +137,7 @@ mod tests {
         let (files, first) = (BodyFiles::new(PERMITS), piece(1));
         let body = Rope::new([first.clone(), piece(2)]);
         let file = popular(&files, &body).await.expect("it is popular");
-        let mut content = vec![0; body.len() as usize];
-        file.file.read_exact_at(&mut content, 0).unwrap();
-        assert_eq!(content, body.to_bytes());
+        assert_eq!(content(&file), body.to_bytes());
         assert!(files.request(&Rope::concat([&body])).is_some(), "the same pieces");
         assert!(files.request(&Rope::new([first, piece(3)])).is_none(), "another end");
         tokio::time::sleep(LIFETIME * 2).await;

@@ -4,7 +4,6 @@ use std::io::{self, IoSlice};
 
 use bytes::Bytes;
 use headwater_hls::service::SharedWriter;
-use rustix::net::SendFlags;
 use tokio::io::Interest;
 
 use super::files::BodyFile;
@@ -38,17 +37,16 @@ impl<'a> Outgoing<'a> {
 
     /// Writes the next bytes without blocking, and returns their count for [`Self::sent`].
     pub(super) fn try_write(&self, writer: &SharedWriter) -> io::Result<usize> {
-        let Some(BodyFile { file, body, .. }) = self.file else {
+        let Some(BodyFile { file, .. }) = self.file else {
             return self.with(|pieces| writer.try_write(pieces));
         };
         let stream = writer.stream();
         stream.try_io(Interest::WRITABLE, || {
             if self.pieces_sent == 0 {
                 let head = self.head.get(self.offset..).unwrap_or_default();
-                return Ok(rustix::net::send(stream, head, SendFlags::MORE | SendFlags::NOSIGNAL)?);
+                return headwater_system::send_head(stream, head);
             }
-            let left = self.bytes_left();
-            Ok(rustix::fs::sendfile(stream, file, Some(&mut (body.len() - left as u64)), left)?)
+            file.send_rest(stream, self.bytes_left())
         })
     }
 

@@ -313,9 +313,9 @@ async fn a_popular_segment_is_sent_unchanged_from_a_file() {
     let server = Running::with_long_timeouts();
     let (mut stream, begun, mut from_file) = (server.client("").await, Instant::now(), 0);
     let mut received = vec![0; serialize(&Reply::with_body(SEGMENT.clone())).len()];
-    while from_file < 5 {
+    while from_file < 2 * super::files::REQUESTS_MIN {
         assert!(begun.elapsed() < TIMEOUT, "no file was made");
-        from_file += usize::from(has_file());
+        from_file += u32::from(!headwater_system::SENDS_FROM_FILES || has_file());
         stream.write_all(get("/hls/segment").as_bytes()).await.unwrap();
         stream.read_exact(&mut received).await.unwrap();
         assert!(received.starts_with(b"HTTP/1.1 200 OK\r\n") && received.ends_with(&SEGMENT));

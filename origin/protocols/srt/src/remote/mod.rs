@@ -278,9 +278,8 @@ async fn bind(address: SocketAddr, settings: &RemoteSettings) -> io::Result<UdpS
         Role::Listener => address,
     };
     let socket = UdpSocket::bind(local).await?;
-    let sizes = socket2::SockRef::from(&socket);
-    sizes.set_recv_buffer_size(settings.options.receive_buffer)?;
-    sizes.set_send_buffer_size(settings.options.send_buffer)?;
+    headwater_system::buffers::grow_receive(&socket, settings.options.receive_buffer)?;
+    headwater_system::buffers::grow_send(&socket, settings.options.send_buffer)?;
     if settings.role != Role::Listener {
         socket.connect(address).await?;
     }

@@ -5,7 +5,6 @@ use tokio::sync::oneshot;
 use super::TranscodeError;
 
 /// Added to the nice value, so that viewers of the source come first. Child processes inherit it.
-#[cfg(target_os = "linux")]
 const NICENESS: i32 = 3;
 
 /// Starts `work` on a new thread with a runtime of its own, which codecs may block. The returned
@@ -29,10 +28,8 @@ pub(super) fn spawn<T: Send + 'static>(
     }
 }
 
-/// Only Linux has a nice value per thread.
 fn lower_priority() {
-    #[cfg(target_os = "linux")]
-    if let Err(error) = rustix::process::nice(NICENESS) {
+    if let Err(error) = headwater_system::lower_thread_priority(NICENESS) {
         tracing::debug!(%error, "cannot lower the priority of a transcoding thread");
     }
 }

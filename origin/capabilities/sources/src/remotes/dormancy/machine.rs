@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use headwater_context::memory::MemoryError;
+use headwater_system::memory::MemoryError;
 use tokio::time::Instant;
 
 const READ_INTERVAL: Duration = Duration::from_secs(60);

@@ -37,7 +37,7 @@ impl Sockets {
             let port = first.local_addr()?.port();
             let Ok(second) = UdpSocket::bind((any, port ^ 1)).await else { continue };
             let pair = if port.is_multiple_of(2) { [first, second] } else { [second, first] };
-            socket2::SockRef::from(&pair[0]).set_recv_buffer_size(SOCKET_BUFFER_BYTES)?;
+            headwater_system::buffers::grow_receive(&pair[0], SOCKET_BUFFER_BYTES)?;
             return Ok(Self { pair, senders: [camera; 2], server_port: None });
         }
         Err(io::Error::other("this node has no free pair of UDP ports"))

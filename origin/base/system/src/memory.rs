@@ -1,4 +1,4 @@
-//! How much memory this process may use.
+//! How much memory this process may use, by the files in which Linux says so.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -32,6 +32,8 @@ pub enum MemoryError {
     Unreadable { file: PathBuf, cause: io::Error },
     #[error("{file} states no size")]
     NoSize { file: PathBuf },
+    #[error("the system does not tell")]
+    NotTold,
 }
 
 /// The limit of the container that the process runs in, if it has one that can be read.
@@ -41,14 +43,8 @@ pub fn container_limit() -> Option<u64> {
 }
 
 /// The machine's memory, or the lowest limit of the process's control group and of those above it.
-///
-/// # Errors
-/// A file that states one of these cannot be read.
-pub fn usable_bytes() -> Result<u64, MemoryError> {
-    usable_bytes_under(Path::new("/"))
-}
-
-fn usable_bytes_under(root: &Path) -> Result<u64, MemoryError> {
+/// `root` stands for `/`.
+pub fn usable_bytes_under(root: &Path) -> Result<u64, MemoryError> {
     let mut lowest = installed_bytes(root)?;
     // A kernel without control groups has no such file.
     let memberships = read_if_present(&root.join("proc/self/cgroup"))?.unwrap_or_default();
@@ -182,10 +178,5 @@ mod tests {
             let error = usable(files).unwrap_err().to_string();
             assert!(error.contains(words), "{error}");
         }
-    }
-
-    #[test]
-    fn this_machines_memory_is_known() {
-        assert!(usable_bytes().unwrap() > 16 << 20);
     }
 }
