@@ -1,6 +1,8 @@
 //! Embeds the files under `web/` in a table that `src/assets.rs` includes, with gzipped copies of
-//! the larger ones.
+//! the larger ones. Gives the program its version and commit.
 
+#[path = "src/cli/commit.rs"]
+mod commit;
 #[path = "src/assets/files.rs"]
 mod files;
 
@@ -10,7 +12,8 @@ use std::io::Error;
 use std::path::{Path, PathBuf};
 
 fn main() -> Result<(), Error> {
-    let web = PathBuf::from(variable("CARGO_MANIFEST_DIR")?).join("web");
+    let package = PathBuf::from(variable("CARGO_MANIFEST_DIR")?);
+    let web = package.join("web");
     let out = PathBuf::from(variable("OUT_DIR")?);
     let table = if cfg!(feature = "web-from-disk") {
         // Without this line, cargo would watch every file of the package.
@@ -20,7 +23,19 @@ fn main() -> Result<(), Error> {
         println!("cargo::rerun-if-changed={}", web.display());
         table(&web, &out)?
     };
-    fs::write(out.join("assets.rs"), table)
+    fs::write(out.join("assets.rs"), table)?;
+    fs::write(out.join("version.txt"), version(&package)?)
+}
+
+/// What `--version` prints after the name: `0.1.1 (8357e66b)`.
+fn version(package: &Path) -> Result<String, Error> {
+    println!("cargo::rerun-if-env-changed=SOURCE_COMMIT");
+    let found = commit::find(package, std::env::var("SOURCE_COMMIT").ok());
+    for file in &found.depends_on {
+        println!("cargo::rerun-if-changed={}", file.display());
+    }
+    let commit = found.id.as_deref().unwrap_or("unknown commit");
+    Ok(format!("{} ({commit})", variable("CARGO_PKG_VERSION")?))
 }
 
 fn variable(name: &str) -> Result<String, Error> {

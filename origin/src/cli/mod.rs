@@ -4,6 +4,10 @@
 mod backup;
 mod client;
 mod cluster;
+#[cfg(test)]
+mod commit;
+mod demo_ports;
+mod help_files;
 mod live;
 mod room;
 mod serve;
@@ -25,10 +29,12 @@ use crate::config::{Config, ConfigErrors, FlagValue, default_file};
 
 /// The exit code for bad usage, the same as clap's.
 const BAD_USAGE: u8 = 2;
+/// The version and the commit, from `build.rs`.
+const VERSION: &str = include_str!(concat!(env!("OUT_DIR"), "/version.txt"));
 
 /// Low-latency live streaming: WHIP, SRT and RTMP in, WHEP and LL-HLS out.
 #[derive(Parser, Debug)]
-#[command(name = "headwater", version, args_conflicts_with_subcommands = true)]
+#[command(name = "headwater", version = VERSION, args_conflicts_with_subcommands = true)]
 struct Cli {
     #[command(subcommand)]
     command: Option<Command>,
@@ -81,6 +87,17 @@ enum Command {
         json: bool,
         #[command(flatten)]
         find: FindArgs,
+    },
+    /// Print the script with which a shell completes these commands
+    Completions {
+        /// The shell
+        shell: clap_complete::Shell,
+    },
+    /// Write the man pages, for a package
+    #[command(hide = true)]
+    ManPages {
+        /// The folder to write them into
+        folder: PathBuf,
     },
 }
 
@@ -154,8 +171,9 @@ impl ServeArgs {
         flags
     }
 
-    fn config(&self) -> anyhow::Result<Config> {
-        Config::load(self.config.as_deref(), &self.flags())
+    /// `more` are set as if by further flags.
+    fn config(&self, more: &[FlagValue]) -> anyhow::Result<Config> {
+        Config::load(self.config.as_deref(), &[&self.flags(), more].concat())
     }
 }
 
@@ -250,6 +268,8 @@ fn run(cli: Cli) -> anyhow::Result<()> {
         Command::Cluster(command) => cluster::run(command),
         Command::Streams { name, json, find } => live::streams(&find, name.as_ref(), json),
         Command::Kick { session, json, find } => live::kick(&find, session, json),
+        Command::Completions { shell } => print(&help_files::completions(shell)),
+        Command::ManPages { folder } => help_files::write_man_pages(&folder),
     }
 }
 

@@ -10,7 +10,7 @@ use anyhow::Context as _;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-use super::ServeArgs;
+use super::{ServeArgs, demo_ports};
 use crate::config::{Config, DemoMatch, DemoSection};
 use crate::demo::{self, DemoError, DemoOptions, game};
 use crate::node::{Node, Reloader, api_url};
@@ -24,8 +24,12 @@ const EMPTY_FILE: &str = "the configuration file is empty, as after a failed wri
 /// Runs a node, with the test stream if `demo` is set. SIGTERM or SIGINT drains it; a second signal
 /// exits immediately.
 pub(super) fn serve(args: ServeArgs, demo: bool) -> anyhow::Result<()> {
-    let config = args.config()?;
+    let mut config = args.config(&[])?;
     let _log = logging::install(&config.values().log)?;
+    let moved_ports = if demo { demo_ports::avoid_taken(&config) } else { Vec::new() };
+    if !moved_ports.is_empty() {
+        config = args.config(&moved_ports)?;
+    }
     fd_limit::raise(config.tree());
     let was_protected = AtomicBool::new(protects(&config));
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -42,7 +46,7 @@ pub(super) fn serve(args: ServeArgs, demo: bool) -> anyhow::Result<()> {
         };
         let reloader = node.reloader();
         reloader.load_with(move || {
-            let config = args.config()?;
+            let config = args.config(&moved_ports)?;
             let is_protected = protects(&config);
             let loses_all = was_protected.load(Ordering::Relaxed) && !is_protected;
             anyhow::ensure!(!(loses_all && is_empty(args.config.as_deref())), EMPTY_FILE);
