@@ -9,9 +9,8 @@ import { sidebarOf } from './sidebar.js';
 /** @param {string} file */
 const inRepository = (file) => fileURLToPath(new URL(`../../../${file}`, import.meta.url));
 
-const manifest = fs.readFileSync(inRepository('Cargo.toml'), 'utf8');
-const repository = /^repository = "(.+)"/m.exec(manifest)?.[1];
-if (!repository) throw new Error('Cargo.toml has no `repository`, which links to source files need');
+/** Where a git host shows the source files, as in `https://HOST/OWNER/NAME/blob/TAG`. */
+const sourceUrl = process.env.MANUAL_SOURCE_URL;
 
 export default defineConfig({
   title: 'Headwater',
@@ -28,7 +27,7 @@ export default defineConfig({
     attrs: { disable: true },
     languageAlias: { vcl: 'nginx' },
     config(markdown) {
-      rewriteLinks(markdown, repository);
+      rewriteLinks(markdown, sourceUrl);
       keepCodeLiteral(markdown);
       resolveImageTags(markdown);
     },

@@ -4,19 +4,28 @@ import path from 'node:path/posix';
 /** @typedef {import('vitepress').MarkdownRenderer} Renderer */
 
 /**
- * Points links that leave `docs/` at the repository, and links to the front page at the site's index.
+ * Points links to the front page at the site's index, and links that leave `docs/` at `sourceUrl`. Without that
+ * address, they become text that names the file.
  * @param {Renderer} markdown
- * @param {string} repository
+ * @param {string | undefined} sourceUrl
  */
-export function rewriteLinks(markdown, repository) {
+export function rewriteLinks(markdown, sourceUrl) {
   markdown.core.ruler.push('rewrite-links', ({ tokens, env }) => {
     const folder = path.join('docs', path.dirname(env.relativePath));
-    for (const token of tokens.flatMap((block) => block.children ?? [])) {
+    const inline = tokens.flatMap((block) => block.children ?? []);
+    for (const [index, token] of inline.entries()) {
       const href = token.attrGet('href');
       if (!href || URL.canParse(href)) continue;
       const target = path.join(folder, href);
-      if (!target.startsWith('docs/')) token.attrSet('href', `${repository}/blob/main/${target}`);
       if (target.startsWith('docs/README.md')) token.attrSet('href', href.replace('README.md', 'index.md'));
+      if (target.startsWith('docs/')) continue;
+      if (sourceUrl) {
+        token.attrSet('href', `${sourceUrl}/${target}`);
+      } else {
+        const end = inline.slice(index).find(({ type }) => type === 'link_close');
+        Object.assign(token, { type: 'abbr_open', tag: 'abbr', attrs: [['title', `In the source: ${target}`]] });
+        Object.assign(end, { type: 'abbr_close', tag: 'abbr' });
+      }
     }
   });
 }
