@@ -4,6 +4,8 @@ FROM rust:1.100-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends cmake nasm && rm -rf /var/lib/apt/lists/*
 WORKDIR /source
 COPY . .
+# For `headwater --version`, since the context has no .git.
+ARG SOURCE_COMMIT
 RUN cargo build --release --locked --package headwater && deploy/image-files target/release/headwater /image
 
 # With --target ffmpeg: Debian with its ffmpeg, for the sources and encoders that need it.

@@ -107,8 +107,10 @@ export const CONCERNS = {
   'origin/web/sdk/uplink': PUBLISHER,
   'origin/web/sdk/vendors': 'vendors',
 
+  'CHANGELOG.md': 'manual',
   'CONTRIBUTING.md': 'manual',
   'README.md': 'manual',
+  'SECURITY.md': 'manual',
   'deploy/': 'deploy',
   'docs/': 'manual',
   'docs/access.md': 'manual access::entries::',

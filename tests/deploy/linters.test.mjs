@@ -56,3 +56,7 @@ test('the Dockerfile and the Terraform example are well formed', () => {
   run('hadolint', ['Dockerfile']);
   run('tofu', ['fmt', '-check', '-diff', '-recursive', 'terraform']);
 });
+
+test("the git host's workflows are well formed", () => {
+  assert.equal(run('actionlint', []), '');
+});

@@ -93,7 +93,7 @@ test('the Debian package has a valid unit, whose commands start and reload a nod
   const root = `${folder}/debian`;
   run('dpkg-deb', '--extract', run('deploy/debian/build', BINARY), root);
   const unit = fs
-    .readFileSync(`${root}/lib/systemd/system/headwater.service`, 'utf8')
+    .readFileSync(`${root}/usr/lib/systemd/system/headwater.service`, 'utf8')
     .replace(/([= ]-?)\//g, `$1${root}/`);
   fs.writeFileSync(`${folder}/headwater.service`, unit);
   assert.equal(run('sh', '-c', `systemd-analyze verify ${folder}/headwater.service 2>&1`), '');

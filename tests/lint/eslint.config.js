@@ -53,7 +53,7 @@ export default [
     files: ['origin/web/js/**', 'origin/web/sdk/**', 'tests/e2e/players/**'],
     languageOptions: { globals: globals.browser },
   },
-  { files: ['examples/**/*.mjs', 'docs/site/**'], languageOptions: { globals: globals.nodeBuiltin } },
+  { files: ['examples/**/*.mjs', 'docs/site/**', 'deploy/**'], languageOptions: { globals: globals.nodeBuiltin } },
   {
     // Tests run in Node.js and pass functions to the browser.
     files: ['tests/**/*.mjs'],

@@ -27,9 +27,10 @@ run_scripts() {
   step "set up lint" setup_scripts && step scripts check_scripts
 }
 
-describe runner '' '5 s' 'Tests tests/run itself, that tests/concerns/table.mjs is complete, and the paths into the manual.'
+describe runner '' '5 s' \
+  'Tests ./run, tests/run and the scripts of a release, that tests/concerns/table.mjs is complete, and the paths into the manual.'
 run_runner() {
-  step runner test_scripts tests/door/tests concerns install manual-links steps
+  step runner test_scripts tests/door/tests concerns install manual-links release run steps
 }
 
 # clippy WRAPPER SELECTION…

@@ -52,7 +52,7 @@ test('the front page lists every current page once, and the navigation follows i
 });
 
 test('every link leads to a page and a heading that exist', async () => {
-  const pages = ['README.md', 'CONTRIBUTING.md'].map(linksIntoManual);
+  const pages = ['README.md', 'CONTRIBUTING.md', 'CHANGELOG.md', 'SECURITY.md'].map(linksIntoManual);
   for (const url of [`${SITE}/`, ...PAGES]) {
     // Compressing the pages would take the server seconds.
     const response = await fetch(url, { headers: { 'accept-encoding': 'identity' } });

@@ -1,0 +1,36 @@
+name: Release
+
+on:
+  push:
+    tags: ['v[0-9]*']
+
+permissions:
+  contents: write
+
+jobs:
+  release:
+    runs-on: ubuntu-latest
+    timeout-minutes: 240
+    # The release is made from Debian's packages, and then tried on Debians that it boots.
+    container:
+      image: rust:1.100-bookworm
+      options: --privileged --init --shm-size 2g
+    env:
+      MANUAL_SOURCE_URL: ${{ github.server_url }}/${{ github.repository }}/blob/${{ github.ref_name }}
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          # The test of an upgrade builds the last release.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 26
+      - run: .ci/prepare
+      - run: deploy/release
+      - run: tests/run long release
+      - run: tests/run long arm64 node
+      - run: deploy/dist/draft
+        env:
+          GH_REPO: ${{ github.repository }}
+          GH_TOKEN: ${{ github.token }}
