@@ -1,7 +1,7 @@
 //! Finds other ports for the demo where its usual ones are taken, as by the package's service.
 
-use std::io::{self, ErrorKind};
-use std::net::SocketAddr;
+use std::io::ErrorKind;
+use std::net::{Ipv4Addr, SocketAddr};
 
 use headwater_live::listen;
 use socket2::Type;
@@ -81,14 +81,17 @@ impl Listener {
 
 /// Other errors are left to the listener, which explains them.
 fn is_taken(address: SocketAddr, kind: Type) -> bool {
-    let bind = || -> io::Result<()> {
-        let address = listen::available(address);
-        let socket = listen::socket(address, kind)?;
-        // As the listener does, so that the closed connections of an earlier run do not count.
-        socket.set_reuse_address(kind == Type::STREAM)?;
-        socket.bind(&address.into())
+    let is_in_use = |address: SocketAddr| {
+        let bound = listen::socket(address, kind).and_then(|socket| {
+            // As the listener does, so that the closed connections of an earlier run do not count.
+            socket.set_reuse_address(kind == Type::STREAM)?;
+            socket.bind(&address.into())
+        });
+        bound.is_err_and(|error| error.kind() == ErrorKind::AddrInUse)
     };
-    bind().is_err_and(|error| error.kind() == ErrorKind::AddrInUse)
+    // macOS lets a wildcard listener share its port with one on loopback, which gets the clients.
+    let loopback = SocketAddr::from((Ipv4Addr::LOCALHOST, address.port()));
+    is_in_use(listen::available(address)) || address.ip().is_unspecified() && is_in_use(loopback)
 }
 
 #[cfg(test)]

@@ -178,6 +178,38 @@ async fn streams_and_kick_find_the_node_by_url_and_by_data_folder() {
 }
 
 #[test]
+fn the_version_is_followed_by_the_commit() {
+    let (_, out, _) = run(&["--version"]);
+    let commit = out.strip_prefix(concat!("headwater ", env!("CARGO_PKG_VERSION"), " ("));
+    let commit = commit.and_then(|rest| rest.strip_suffix(")\n")).expect(&out);
+    let is_id = commit.len() == 8 && commit.chars().all(|digit| digit.is_ascii_hexdigit());
+    assert!(is_id || commit == "unknown commit", "{out}");
+}
+
+#[test]
+fn bash_completes_commands_with_the_printed_script() {
+    let script = file("completions.bash", &run(&["completions", "bash"]).1);
+    let typed = "source $0; COMP_WORDS=(headwater cluster dr); COMP_CWORD=2; \
+                 _headwater headwater dr cluster; echo $COMPREPLY";
+    let (_, out, err) =
+        outcome(Command::new("bash").args(["-c", typed, &script]).output().unwrap());
+    assert_eq!(out, "drain\n", "{err}");
+    let (code, _, err) = run(&["completions", "csh"]);
+    assert!(code == Some(2) && err.contains("zsh"), "{err}");
+}
+
+#[test]
+fn each_command_gets_a_man_page_unless_the_folder_cannot_be_written() {
+    let pages = folder("man");
+    assert_eq!(run(&["man-pages", pages.to_str().unwrap()]).0, Some(0));
+    let page = |name| std::fs::read_to_string(pages.join(name)).unwrap();
+    assert!(page("headwater.1").contains(".SH EXAMPLES"));
+    assert!(page("headwater-cluster-join-token.1").contains(r"\-\-role"));
+    let (code, _, err) = run(&["man-pages", &file("no-folder", "")]);
+    assert!(code == Some(1) && err.contains("cannot write the man pages into"), "{err}");
+}
+
+#[test]
 fn a_port_that_is_taken_is_named_with_its_key() {
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();

@@ -1,11 +1,15 @@
 // The built-in demo stream, played by WHEP and by HTTP.
 import assert from 'node:assert/strict';
+import net from 'node:net';
 import path from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { sampleLatency } from '../lib/browser.mjs';
 import { playAll, useFixture } from '../lib/fixture.mjs';
-import { OUT, percentile, report } from '../lib/wait.mjs';
+import { BINARY } from '../lib/node.mjs';
+import { Program } from '../lib/processes.mjs';
+import { scratchFolder } from '../lib/services.mjs';
+import { OUT, percentile, report, until } from '../lib/wait.mjs';
 
 /** The node averages HLS viewers over six whole seconds, and a player fetches more than its share when it starts. */
 const AVERAGED_MS = 7000;
@@ -38,4 +42,17 @@ test('the demo plays by WHEP and by LL-HLS, and its clock code can be read', asy
   await overview.screenshot({ path: path.join(OUT, 'overview.png') });
   assert.deepEqual(overview.failures, []);
   await overview.context().close();
+});
+
+test('beside a program on its port, the demo takes the next one, also after a reload', async (t) => {
+  const other = net.createServer().listen(8080, '127.0.0.1');
+  t.after(() => other.close());
+  const demo = new Program('demo-moved', BINARY, ['demo', '--data', scratchFolder()], {
+    HEADWATER_DEMO__SPORTS: 'false',
+  });
+  t.after(() => demo.stop());
+  await until('the demo prints its page', () => /^http:\/\/127\.0\.0\.1:8081\/play\/demo$/m.test(demo.log(100)));
+  assert.match(demo.log(100), /another program has port 8080.*--api http:\/\/127\.0\.0\.1:8081/);
+  const reloaded = await fetch('http://127.0.0.1:8081/api/v1/node/reload', { method: 'POST' });
+  assert.deepEqual((await reloaded.json()).needs_restart, []);
 });
