@@ -5,7 +5,7 @@ RUN apt-get update && apt-get install -y --no-install-recommends cmake nasm && r
 WORKDIR /source
 COPY . .
 # For `headwater --version`, since the context has no .git.
-ARG SOURCE_COMMIT
+ARG SOURCE_COMMIT=""
 RUN cargo build --release --locked --package headwater && deploy/image-files target/release/headwater /image
 
 # With --target ffmpeg: Debian with its ffmpeg, for the sources and encoders that need it.

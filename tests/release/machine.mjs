@@ -41,6 +41,10 @@ export class Machine {
       const isInside = fs.statSync(`/proc/${this.#leader}/root/`).ino === fs.statSync(this.root).ino;
       return isInside && this.run('root', 'systemctl is-system-running') === 'running';
     });
+    // Its systemd would outlive a run that is interrupted.
+    const powerOff = () => process.kill(Number(this.#leader), 'SIGKILL');
+    process.prependListener('exit', powerOff);
+    init.exited.then(() => process.off('exit', powerOff));
   }
 
   async shutDown() {

@@ -42,6 +42,7 @@ async function streamFromConsole(t, name) {
   const operator = await Operator.open(browser, name, CONSOLE, {});
   await operator.follow('New stream');
   await operator.fill({ 'Stream name': STREAM });
+  await operator.page.getByLabel('Viewers with a token').press('Space');
   await operator.page.getByLabel('Turn on access control').press('Space');
   await operator.press('Set up the stream');
   await operator.press('Make a stream key');
