@@ -530,11 +530,14 @@ fn log_startup(app: &App, addresses: &Addresses, tls: TlsAddresses) {
             "only this machine may publish and play, unless the cluster's access settings allow others"
         );
     } else {
+        // Without `--api`, the command would change another node on the usual port.
+        let api = addresses.http.map(api_url).filter(|url| url != "http://127.0.0.1:8080");
+        let api = api.map(|url| format!(" --api {url}")).unwrap_or_default();
         tracing::warn!(
             "OPEN ON LOOPBACK ONLY: publishing, playing and the API are refused from other \
              machines. To use the console from another one, make the first admin with `headwater \
-             settings set auth.users ops name=ops password=… admin=true`. To let anybody publish and \
-             play, set [auth] open = true"
+             settings set auth.users ops name=ops password=… admin=true{api}`. To let anybody publish \
+             and play, set [auth] open = true"
         );
     }
     if let Some(http) = addresses.http {

@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use anyhow::Context as _;
-use clap::CommandFactory as _;
+use clap::{Command, CommandFactory as _};
 use clap_complete::Shell;
 
-use super::Cli;
+use super::{Cli, VERSION};
 
 /// Ends the page `headwater(1)`, in roff.
 const FILES: &str = r#".SH ENVIRONMENT
@@ -31,8 +31,15 @@ Runs a node for this machine. Set up a stream in its console, at http://127.0.0.
 "#;
 
 pub(super) fn completions(shell: Shell) -> String {
+    // clap_complete would offer hidden commands too.
+    let whole = Cli::command();
+    let commands = whole.get_subcommands().filter(|command| !command.is_hide_set());
+    let mut offered = Command::new("headwater")
+        .version(VERSION)
+        .args(whole.get_arguments())
+        .subcommands(commands);
     let mut script = Vec::new();
-    clap_complete::generate(shell, &mut Cli::command(), "headwater", &mut script);
+    clap_complete::generate(shell, &mut offered, "headwater", &mut script);
     String::from_utf8_lossy(&script).into_owned()
 }
 

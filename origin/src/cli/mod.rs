@@ -124,7 +124,7 @@ struct ServeArgs {
     /// Configuration file (TOML)
     #[arg(short, long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Folder for the node's state
+    /// Folder for the node's state (default: ./headwater-data)
     #[arg(long, value_name = "DIR")]
     data: Option<String>,
     /// IP address of all listeners that have none configured

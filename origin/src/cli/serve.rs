@@ -96,6 +96,12 @@ fn start_demo(node: &Node, shutdown: CancellationToken) {
         }
         None => tracing::warn!("the demo has no player page: [http] enabled = false"),
     }
+    if app.access.is_protected() {
+        tracing::warn!(
+            "access control is on, by the configuration or by settings in the data folder, so the \
+             demo's pages may ask for a token. For a demo without those settings, add --data NEW-FOLDER"
+        );
+    }
     let sale = node.rooms().demo_sale(options.stream.clone());
     tokio::spawn(shutdown.clone().run_until_cancelled_owned(sale));
     let (streams, sessions, clock) = (app.streams.clone(), app.sessions.clone(), app.clock);

@@ -4,7 +4,7 @@
 //! machine, for example), it starts without one and warns. This is an error instead if `[cluster]
 //! listen` is set, the node is joining, or it knows other nodes.
 
-use headwater_config::Tree;
+use std::io::ErrorKind;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;
 
@@ -13,7 +13,8 @@ use headwater_cluster::application::Application;
 use headwater_cluster::cluster::{Cluster, ClusterOptions, OpenError};
 use headwater_cluster::command::COMMAND_VERSION;
 use headwater_cluster::endpoint;
-use headwater_cluster::identity::Folder;
+use headwater_cluster::identity::{Folder, IdentityError};
+use headwater_config::Tree;
 
 use super::cannot_listen;
 
@@ -64,7 +65,7 @@ async fn open_on_some_port(
         Err(OpenError::NeedsEndpoint) => {
             return Err(error).with_context(|| cannot_listen("cluster", listen));
         }
-        other => other.context("cannot open the cluster")?,
+        other => other.map_err(|error| explain(error, listen))?,
     };
     let others = cluster.view().borrow().nodes().any(|node| node.info.id != cluster.node());
     if others {
@@ -84,6 +85,40 @@ fn explain(error: OpenError, listen: SocketAddr) -> anyhow::Error {
         OpenError::Endpoint(endpoint::OpenError::Listen { source, .. }) => {
             anyhow::Error::new(source).context(cannot_listen("cluster", listen))
         }
+        OpenError::Identity(error) if is_of_wrong_folder(&error) => {
+            anyhow::Error::new(error).context("cannot use the data folder (--data names another)")
+        }
         other => anyhow::Error::new(other).context("cannot open the cluster"),
+    }
+}
+
+/// Whether the folder is another node's or another user's, or cannot be written at all.
+fn is_of_wrong_folder(error: &IdentityError) -> bool {
+    match error {
+        IdentityError::InUse(_) => true,
+        IdentityError::File { source, .. } => {
+            matches!(source.kind(), ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem)
+        }
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_data_folder_that_is_not_ours_gets_the_advice_to_name_another() {
+        let of_file =
+            |kind: ErrorKind| IdentityError::File { path: "a".into(), source: kind.into() };
+        for (error, is_advised) in [
+            (IdentityError::InUse("a".into()), true),
+            (of_file(ErrorKind::PermissionDenied), true),
+            (of_file(ErrorKind::ReadOnlyFilesystem), true),
+            (of_file(ErrorKind::StorageFull), false),
+        ] {
+            let message = format!("{:#}", explain(error.into(), ([127, 0, 0, 1], 1).into()));
+            assert_eq!(message.contains("--data"), is_advised, "{message}");
+        }
     }
 }

@@ -188,7 +188,9 @@ fn the_version_is_followed_by_the_commit() {
 
 #[test]
 fn bash_completes_commands_with_the_printed_script() {
-    let script = file("completions.bash", &run(&["completions", "bash"]).1);
+    let (_, printed, _) = run(&["completions", "bash"]);
+    assert!(printed.contains("--join-token") && !printed.contains("man-pages"));
+    let script = file("completions.bash", &printed);
     let typed = "source $0; COMP_WORDS=(headwater cluster dr); COMP_CWORD=2; \
                  _headwater headwater dr cluster; echo $COMPREPLY";
     let (_, out, err) =

@@ -1,9 +1,11 @@
 // The built-in demo stream, played by WHEP and by HTTP.
 import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
 import net from 'node:net';
 import path from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import { sampleLatency } from '../lib/browser.mjs';
 import { playAll, useFixture } from '../lib/fixture.mjs';
 import { BINARY } from '../lib/node.mjs';
@@ -44,15 +46,27 @@ test('the demo plays by WHEP and by LL-HLS, and its clock code can be read', asy
   await overview.context().close();
 });
 
-test('beside a program on its port, the demo takes the next one, also after a reload', async (t) => {
+test('the demo moves off a port that is taken, and says when its data folder has access control', async (t) => {
   const other = net.createServer().listen(8080, '127.0.0.1');
   t.after(() => other.close());
-  const demo = new Program('demo-moved', BINARY, ['demo', '--data', scratchFolder()], {
-    HEADWATER_DEMO__SPORTS: 'false',
-  });
-  t.after(() => demo.stop());
-  await until('the demo prints its page', () => /^http:\/\/127\.0\.0\.1:8081\/play\/demo$/m.test(demo.log(100)));
-  assert.match(demo.log(100), /another program has port 8080.*--api http:\/\/127\.0\.0\.1:8081/);
+  const data = scratchFolder();
+  async function start(name) {
+    const demo = new Program(name, BINARY, ['demo', '--data', data], { HEADWATER_DEMO__SPORTS: 'false' });
+    t.after(() => demo.stop());
+    await until('the demo is ready', async () => (await fetch('http://127.0.0.1:8081/readyz')).ok);
+    assert.match(demo.log(100), /^http:\/\/127\.0\.0\.1:8081\/play\/demo$/m);
+    return demo;
+  }
+
+  const demo = await start('demo-moved');
+  assert.match(demo.log(100), /another program has port 8080/);
+  assert.doesNotMatch(demo.log(100), /access control is on/);
   const reloaded = await fetch('http://127.0.0.1:8081/api/v1/node/reload', { method: 'POST' });
   assert.deepEqual((await reloaded.json()).needs_restart, []);
+  const [, advised] = /first admin with `headwater (.*?)`/.exec(demo.log(100));
+  await promisify(execFile)(BINARY, advised.replace('…', 'a-long-password').split(' '));
+  await demo.stop();
+
+  const again = await start('demo-protected');
+  assert.match(again.log(100), /access control is on.*--data/);
 });
