@@ -2,9 +2,9 @@
 # Tests of what deploy/release makes, and of what the registries would get.
 
 describe 'long release' '[PART…]' '10 min, plus 50 for a first release and 25 for the last one' \
-  'Makes a release of this commit, and uses it. PART is files, newcomer or upgrade.'
+  'Makes a release of this commit, and uses it. PART is files, newcomer, service or upgrade.'
 run_long_release() {
-  local part parts=(files newcomer upgrade)
+  local part parts=(files newcomer service upgrade)
   expect_names "${parts[@]}"
   ((${#NAMES[@]} == 0)) || parts=("${NAMES[@]}")
   step release need_release && step "set up release" setup_specs || return
@@ -22,8 +22,8 @@ need_release() {
 
 setup_release() {
   case $1 in
-    files) need_apt buildah qemu-user-static man-db zsh fish ;;
-    newcomer) need_bare_debians ;;
+    files) need_apt buildah podman qemu-user-static man-db zsh fish ;;
+    newcomer | service) need_bare_debians ;;
     upgrade) need_bare_debians && build_released "$LAST_RELEASE" && package_released "$LAST_RELEASE" ;;
   esac
 }
