@@ -29,6 +29,10 @@ jobs:
     container:
       image: rust:1.100-bookworm
       options: --privileged --init --shm-size 2g
+    # These save disk.
+    env:
+      CARGO_INCREMENTAL: 0
+      CARGO_PROFILE_DEV_DEBUG: false
     steps:
       - uses: actions/checkout@v7
         with:

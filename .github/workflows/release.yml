@@ -3,6 +3,8 @@ name: Release
 on:
   push:
     tags: ['v[0-9]*']
+  # A trial, which uploads nothing unless it runs on a tag.
+  workflow_dispatch:
 
 permissions:
   contents: write
@@ -16,6 +18,9 @@ jobs:
       image: rust:1.100-bookworm
       options: --privileged --init --shm-size 2g
     env:
+      # These save disk in the builds of the tests.
+      CARGO_INCREMENTAL: 0
+      CARGO_PROFILE_DEV_DEBUG: false
       MANUAL_SOURCE_URL: ${{ github.server_url }}/${{ github.repository }}/blob/${{ github.ref_name }}
     steps:
       - uses: actions/checkout@v7
@@ -26,11 +31,18 @@ jobs:
       - uses: actions/setup-node@v7
         with:
           node-version: 26
-      - run: .ci/prepare
+      # With the target, so that no older compiler stands in.
+      - run: .ci/prepare aarch64-unknown-linux-gnu
       - run: deploy/release
       - run: tests/run long release
       - run: tests/run long arm64 node
       - run: deploy/dist/draft
+        if: github.ref_type == 'tag'
         env:
           GH_REPO: ${{ github.repository }}
           GH_TOKEN: ${{ github.token }}
+      - uses: actions/upload-artifact@v7
+        if: failure()
+        with:
+          name: logs
+          path: tests/out

@@ -1,6 +1,7 @@
 // Each file of a release, opened by the tools that its users have.
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
+import os from 'node:os';
 import path from 'node:path';
 import { test } from 'node:test';
 import { ROOT } from '../e2e/lib/node.mjs';
@@ -10,16 +11,18 @@ import { until } from '../e2e/lib/wait.mjs';
 import { COMMIT, DIST, VERSION, VERSION_LINE, nameFor, packageFor, run, tarballFor } from './release.mjs';
 
 const ARCHITECTURES = ['amd64', 'arm64'];
+const scratch = scratchFolder();
+const newFolder = () => fs.mkdtempSync(`${scratch}/`);
 const read = (...parts) => fs.readFileSync(path.join(...parts), 'utf8');
 
 function unpack(...archives) {
-  const folder = scratchFolder();
+  const folder = newFolder();
   for (const archive of archives) run('tar', '--extract', '--directory', folder, '--file', path.resolve(DIST, archive));
   return folder;
 }
 
 function unpackPackage(architecture) {
-  const folder = scratchFolder();
+  const folder = newFolder();
   run('dpkg-deb', '--extract', packageFor(architecture), folder);
   return folder;
 }
@@ -43,20 +46,20 @@ for (const architecture of ARCHITECTURES) {
     assert.match(run('readelf', '--string-dump=.gnu_debuglink', program), /headwater\.debug/);
     const [address] = run('sh', '-c', `nm "$0" | grep -m 1 '9headwater3cli4main'`, `${program}.debug`).split(' ');
     assert.match(run('addr2line', '-e', program, address), /origin\/src\/cli\/mod\.rs:\d+/);
-    assert.ok(!fs.readFileSync(program).includes(`${ROOT}/`), 'it names the folder in which it was built');
+    for (const own of [ROOT, process.env.CARGO_HOME ?? `${os.homedir()}/.cargo`]) {
+      assert.ok(!fs.readFileSync(program).includes(`${own}/`), `it names ${own}`);
+    }
     assert.ok(
       fs.readFileSync(path.join(unpackPackage(architecture), 'usr/bin/headwater')).includes(COMMIT.slice(0, 8)),
     );
   });
 
   test(`the ${architecture} image loads, and serves the demo with its own libraries`, async (t) => {
-    const store = scratchFolder();
-    const buildah = (...args) =>
-      run('buildah', '--storage-driver=vfs', `--root=${store}/1`, `--runroot=${store}/2`, ...args);
-    const archive = path.join(DIST, `${name}-image.tar.gz`);
-    const [{ RepoTags: tags }] = JSON.parse(run('tar', '--extract', '--to-stdout', '--file', archive, 'manifest.json'));
-    assert.match(tags.join(), new RegExp(`(^|/)headwater:${VERSION}$`));
-    const container = buildah('from', '--quiet', `--arch=${architecture}`, `docker-archive:${archive}`);
+    const store = newFolder();
+    const storage = ['--storage-driver=vfs', `--root=${store}/files`, `--runroot=${store}/run`];
+    const buildah = (...args) => run('buildah', ...storage, ...args);
+    run('podman', ...storage, `--tmpdir=${store}/tmp`, 'load', '--input', path.join(DIST, `${name}-image.tar`));
+    const container = buildah('from', '--pull-never', `--arch=${architecture}`, `headwater:${VERSION}`);
     const { OCIv1: image, Docker: docker } = JSON.parse(buildah('inspect', container));
     assert.equal(image.architecture, architecture);
     assert.equal(image.config.Labels['org.opencontainers.image.revision'], COMMIT);

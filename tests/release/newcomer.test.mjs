@@ -70,7 +70,7 @@ for (const debian of Object.keys(DEBIANS)) {
 
     machine.run('newcomer', 'kill -INT $(cat pid)');
     assert.equal(await demo.exited, '0');
-    machine.launch('tarball-serve', 'newcomer', `${program} serve`);
+    machine.launch('tarball-serve', 'newcomer', `${program} serve --data my-node`);
     await until('the node is ready', isReady);
     await streamFromConsole(t, `${machine.name}-tarball`);
     report(`newcomer-${debian}-tarball`, { demoSeconds, ownStreamSeconds: secondsSince(start) });

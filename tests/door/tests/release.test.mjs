@@ -78,13 +78,18 @@ test("a draft gets its own section of the changelog, and the release's files", (
     'Cargo.toml': 'version = "1.2.3"\n',
     'CHANGELOG.md': '# Changelog\n## 1.2.3\n### New\n- this\n## 1.2.2\n- that\n',
     'bin/gh': '#!/bin/sh\necho "$@"; cat',
-    'target/dist/headwater-1.2.3-manual.tar.gz': '',
+    'bin/git': '#!/bin/sh\necho tagged',
+    'target/dist/COMMIT': 'tagged\n',
+    'target/dist/headwater-1.2.3-linux-amd64.tar.gz': '',
+    'target/dist/headwater-1.2.3-linux-arm64.tar.gz': '',
   });
   const env = { HOME: folder, PATH: `${folder}/bin:${process.env.PATH}` };
   const draft = () => spawnSync(path.join(folder, 'deploy/dist/draft'), { env, encoding: 'utf8' });
-  assert.match(draft().stdout, /^release create v1.2.3 --draft .*manual.tar.gz\n### New\n- this\n$/);
-  fs.rmSync(path.join(folder, 'target/dist'), { recursive: true });
-  assert.match(draft().stderr, /run deploy\/release/);
+  assert.match(draft().stdout, /^release create v1.2.3 --draft .*arm64.tar.gz\n### New\n- this\n$/);
+  fs.writeFileSync(path.join(folder, 'target/dist/COMMIT'), 'another\n');
+  assert.match(draft().stderr, /not of the commit with the tag v1.2.3/);
+  fs.rmSync(path.join(folder, 'target/dist/headwater-1.2.3-linux-arm64.tar.gz'));
+  assert.match(draft().stderr, /no release of 1.2.3 for arm64/);
 });
 
 test("a crate's licences are its own texts, its C sources', a sibling's, or the standard ones", (t) => {
