@@ -35,10 +35,10 @@ async function bid(sub, amount) {
 async function record(t, token) {
   const publisher = publishRtmp('upgrade-encoder', node, `${STREAM}?token=${token}`, { size: '160x90', gop: 15 });
   t.after(() => publisher.kill());
-  await until('the stream is served', async () => (await fetch(`${node.url}/hls/${STREAM}/index.m3u8`)).ok);
+  await until('the stream is served', async () => (await fetch(`${node.url}/hls/${STREAM}/index.m3u8?token=${token}`)).ok);
   const from = new Date(Date.now() + 1000).toISOString();
   const to = new Date(Date.now() + 3000).toISOString();
-  const clip = `-i ${node.url}/vod/${STREAM}/clip.mp4?from=${from}&to=${to}`;
+  const clip = `-i ${node.url}/vod/${STREAM}/clip.mp4?from=${from}&to=${to}&token=${token}`;
   await until('the clip is over', () => Date.now() > Date.parse(to) + 3000);
   const frames = await until('the clip is recorded', () => frameChecksums(clip));
   assert.ok(frames.length >= 50, `${frames.length} frames`);
@@ -57,11 +57,11 @@ for (const debian of Object.keys(DEBIANS)) {
     const { token } = await must(node, null, 'POST tokens', { publish: STREAM, play: STREAM, expires_in: '1h' });
     machine.run('root', 'headwater settings set auth.users ops name=ops password=a-long-password admin=true');
     await clerk.must('PUT', 'sale', { currency: 'EUR', increments: [{ from: 0, step: 1_000 }] });
-    await clerk.must('PUT', 'lots/1', { title: 'Clock', start: 10_000 });
-    await clerk.must('POST', 'lots/1/open', {});
+    await clerk.must('POST', 'lots', 'Lot,Title,Start\n1,Clock,100\n');
+    await clerk.must('POST', 'lots/1/open');
     await bid('ann', 10_000);
     const { clip, frames } = await record(t, token);
-    const log = await must(node, null, `GET rooms/${STREAM}/-/lots/1`);
+    const lot = await must(node, null, `GET rooms/${STREAM}/-/lots/1`);
 
     const upgrade = machine.run('root', `apt-get install --yes /srv/${path.basename(packageFor('amd64'))} 2>&1`);
     assert.match(upgrade, /1 upgraded.*systemctl restart headwater/s);
@@ -72,7 +72,7 @@ for (const debian of Object.keys(DEBIANS)) {
     await waitForVersion(VERSION);
 
     assert.equal(fs.readFileSync(configFile, 'utf8'), CONFIG);
-    assert.partialDeepStrictEqual(await must(node, null, `GET rooms/${STREAM}/-/lots/1`), log);
+    assert.partialDeepStrictEqual(await must(node, null, `GET rooms/${STREAM}/-/lots/1`), lot);
     assert.deepEqual(await frameChecksums(clip), frames);
     const asUser = { ...REMOTE, authorization: `Basic ${btoa('ops:a-long-password')}` };
     assert.equal((await fetch(`${node.url}/api/v1/cluster`, { headers: asUser })).status, 200);
