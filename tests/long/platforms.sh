@@ -34,9 +34,10 @@ test_arm64_node() {
   step "arm64 released data" nextest --test-threads 1 -E 'binary(nodes) & test(/^cluster::released::/)'
 }
 
-# With gcc, as a build on an arm64 machine is.
+# With gcc, as a build on an arm64 machine is. Unoptimized code is too slow under qemu to keep a cluster's leader.
 build_arm64_tests() {
   local -x RUSTC CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc
+  local -x CARGO_PROFILE_DEV_OPT_LEVEL=1 CARGO_PROFILE_DEV_DEBUG=false CARGO_INCREMENTAL=0
   RUSTC=$(deploy/dist/compiler "$ARM64") || return
   CARGO_TARGET_DIR=$CARGO_TARGET_DIR/arm64 build_tests --workspace --exclude headwater-tests --exclude headwater-features \
     --target "$ARM64" --ignore-rust-version
