@@ -2,8 +2,10 @@
 # Tests for the machines that this one is not.
 
 ARM64=aarch64-unknown-linux-gnu
+# For any processor, qemu fills /proc/self/stat with zeros, and reports a missing program as started.
+BEYOND_QEMU='test(/::(this_process_has_memory_threads_and_descriptors|an_encoder_that_is_missing_or_keeps_ending_.*)$/)'
 
-describe 'long arm64' '[PART…]' '40 min, plus the builds' \
+describe 'long arm64' '[PART…]' '20 min, plus 20 for the build and 50 for a first release' \
   "Runs arm64 programs under qemu. PART is node, for a release's program, or crates, for the crates' own tests."
 run_long_arm64() {
   expect_names node crates
@@ -45,7 +47,7 @@ build_arm64_tests() {
 
 test_arm64_crates() {
   tests/release/with-arm64 cargo nextest run --binaries-metadata "$RUN/binaries.json" --no-fail-fast \
-    --status-level slow --final-status-level fail -E "$GATE_TESTS"
+    --status-level slow --final-status-level fail -E "($GATE_TESTS) - $BEYOND_QEMU"
 }
 
 describe 'long macos' '' '25 min' \
