@@ -25,6 +25,7 @@ jobs:
           - long fuzz --seconds 60
           - long changes
           - long api
+          - long registries
     # The tests install Debian's packages, and make networks and disks of their own.
     container:
       image: rust:1.100-bookworm
