@@ -35,7 +35,10 @@ async function bid(sub, amount) {
 async function record(t, token) {
   const publisher = publishRtmp('upgrade-encoder', node, `${STREAM}?token=${token}`, { size: '160x90', gop: 15 });
   t.after(() => publisher.kill());
-  await until('the stream is served', async () => (await fetch(`${node.url}/hls/${STREAM}/index.m3u8?token=${token}`)).ok);
+  await until(
+    'the stream is served',
+    async () => (await fetch(`${node.url}/hls/${STREAM}/index.m3u8?token=${token}`)).ok,
+  );
   const from = new Date(Date.now() + 1000).toISOString();
   const to = new Date(Date.now() + 3000).toISOString();
   const clip = `-i ${node.url}/vod/${STREAM}/clip.mp4?from=${from}&to=${to}&token=${token}`;
