@@ -13,7 +13,7 @@ run_long_arm64() {
   step "set up arm64" need_apt qemu-user-static g++-aarch64-linux-gnu && step "set up unit" setup_unit || return
   if is_among node "${NAMES[@]}"; then
     step release need_release && step "set up node" setup_specs && build && step "unpack" unpack_programs &&
-      test_arm64_node
+      step "set up clock" unpack_arm64_faketime && test_arm64_node
   fi
   if is_among crates "${NAMES[@]}"; then
     step "set up build" need_nextest && step "build arm64" build_arm64_tests && step "arm64 crates" test_arm64_crates
@@ -27,6 +27,11 @@ unpack_programs() {
       tar --extract --strip-components=1 --directory "$TOOLS/unpacked/$architecture" \
         --file "$CARGO_TARGET_DIR"/dist/headwater-*-linux-"$architecture".tar.gz || return
   done
+}
+
+unpack_arm64_faketime() {
+  # shellcheck disable=SC2016 # The inner shell expands it.
+  bash -c 'source deploy/dist/common.sh; unpack_packages "$1" libfaketime:arm64' unpack "$TOOLS/unpacked/faketime"
 }
 
 test_arm64_node() {
