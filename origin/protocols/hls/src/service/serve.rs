@@ -26,8 +26,8 @@ use super::gaps;
 use super::observer::RequestObserver;
 use super::path::{PathError, Query, Resource, Route, Target};
 use super::readiness::{
-    has_transcoded, is_active, is_being_transcoded, is_settled, require_active, require_rendition,
-    segments_to_start, stopped, wake_time,
+    has_transcoded, is_active, is_being_transcoded, is_settled, keyframe_time, require_active,
+    require_rendition, segments_to_start, stopped, wake_time,
 };
 use super::renditions::{self, FAR_BACKLOG, NEAR_BACKLOG, START_BACKLOG};
 use super::reply::{self, Problem, Reply};
@@ -47,7 +47,8 @@ pub struct HlsOptions {
     /// `[limits] hls_waiting` (100,000): maximum number of requests waiting for a playlist or part.
     /// Each costs about 5 KiB over HTTP/1.1. Further requests get 503.
     pub waiting: usize,
-    /// Maximum time a request waits for a stream that has just started (3 s).
+    /// Maximum time a request waits for a stream that has just started (3 s), and 10 s more while its
+    /// first segment arrives.
     pub ready_timeout: Duration,
 }
 
@@ -442,7 +443,8 @@ impl HlsService {
             if is_settled(&list, &wanted, stream, segments) && !awaits_copies {
                 Check::Done(())
             } else {
-                Check::Wait(patience)
+                let times = list.iter().map(|one| keyframe_time(one.version().snapshot()));
+                Check::Wait(patience + times.max().unwrap_or_default())
             }
         });
         match waited.await {
@@ -597,7 +599,9 @@ impl HlsService {
                 None | Some(Reload::Now) => match (&snapshot.unsupported, snapshot.ended) {
                     (Some(why), _) => Check::Done(Err(not_in_hls(why))),
                     (None, true) => Check::Done(Err(media_not_found("rendition's media"))),
-                    (None, false) => Check::Wait(self.options.ready_timeout),
+                    (None, false) => {
+                        Check::Wait(self.options.ready_timeout + keyframe_time(snapshot))
+                    }
                 },
             }
         };
