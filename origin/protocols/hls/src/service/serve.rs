@@ -431,7 +431,7 @@ impl HlsService {
             // The wait may last longer than a source or a transcode runs without viewers.
             let was_provisional = is_provisional;
             is_provisional = self.demand.is_audio_provisional(stream.broadcast().name());
-            if !on_demand.is_zero() || is_provisional && (wanted.is_empty() || !was_provisional) {
+            if !on_demand.is_zero() || wanted.is_empty() || is_provisional && !was_provisional {
                 (wanted, _) = ask();
             }
             let list = stream.list();

@@ -91,3 +91,20 @@ async fn audio_that_stands_in_is_listed_under_the_name_that_keeps_its_codec() {
     let text = waiting.await.unwrap().text().to_owned();
     assert!(text.contains("-/audio-aac/") && !text.contains("-/audio/"), "{text}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_player_for_which_a_stream_is_pulled_gets_the_configured_codec() {
+    let bridge = Arc::new(FakeDemand::default());
+    let server = Server::with(HlsOptions::default(), Arc::clone(&bridge) as Arc<dyn Demand>);
+    let waiting = server.begin("/hls/a/index.m3u8").await;
+    let mut audio = Rig::on(&server.broadcast, "audio", opus());
+    audio.group_of_seconds(2);
+    audio.group_of_seconds(1);
+    server.settle().await;
+    assert!(bridge.wanted.lock().unwrap().contains(&AudioCodec::Aac));
+    let mut bridged = Rig::on(&server.broadcast, "audio-aac", aac());
+    bridged.group_of_seconds(2);
+    bridged.group_of_seconds(1);
+    let text = waiting.await.unwrap().text().to_owned();
+    assert!(text.contains("-/audio-aac/") && !text.contains("-/audio/"), "{text}");
+}
