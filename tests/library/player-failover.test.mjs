@@ -1,6 +1,7 @@
 // What the player does when its node dies, restarts or drains.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { delay } from './fakes/clock.mjs';
 import { Viewer } from './fakes/viewer.mjs';
 import { STREAM, newWorld } from './fakes/world.mjs';
 
@@ -55,6 +56,16 @@ test('a player whose standby is refused its media ends it, and opens a new sessi
   await viewer.plays({ node: nodes[1] });
   assert.equal(standby.isOpen, false);
   assert.equal(nodes[1].sessions.length, 1);
+});
+
+test("HTTP waits for a node that holds a young stream's playlist until the second keyframe", async (t) => {
+  const world = newWorld(t, { nodes: 3 });
+  world.cluster.publish(STREAM);
+  const keyframe = delay(23_000);
+  world.network.intercept(/index\.m3u8/, (_, passOn) => keyframe.then(passOn));
+  const viewer = new Viewer(world, { protocol: 'http', servers: world.nodes.map(({ url }) => url) });
+  await viewer.plays({ node: world.nodes[0], withinMs: 26_000 });
+  assert.deepEqual(viewer.seen.errors, []);
 });
 
 test("a player whose standby's node fails with its own goes on to a third", async (t) => {

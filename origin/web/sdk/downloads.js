@@ -11,6 +11,8 @@ import { firstOf } from './waiting.js';
 /** A connection that a sleep or a proxy has broken may never answer. The node waits three segments at most. */
 const DOWNLOAD_TIMEOUT_MIN_MS = 10_000;
 const DOWNLOAD_TIMEOUT_SEGMENTS = 4;
+/** Before it lists a stream, the node may have to call a camera and wait for two keyframes. */
+const LISTING_TIMEOUT_MS = 30_000;
 
 export class Downloads {
   /** Media bytes so far. */
@@ -49,7 +51,8 @@ export class Downloads {
     const [pass = ''] = /^-\/~[^/]+\//.exec(known?.folder ?? '') ?? [];
     const token = this.#context.token.value;
     const query = known ? {} : { CMCD: this.#context.cmcd({ ot: 'm' }) };
-    const bytes = await this.#get(pass + this.#entry, { ...query, ...(token && !pass && { token }) }, signal);
+    const access = token && !pass && { token };
+    const bytes = await this.#get(pass + this.#entry, { ...query, ...access }, signal, LISTING_TIMEOUT_MS);
     return { text: new TextDecoder().decode(bytes), pass };
   }
 
@@ -80,7 +83,7 @@ export class Downloads {
     const objectType = name.startsWith('init') ? 'i' : kind;
     /** @type {Record<string, string>} */
     const query = options.cmcd ? { CMCD: cmcd({ ot: objectType }) } : {};
-    const bytes = await this.#get(folder + name, query, signal, kind === 'v');
+    const bytes = await this.#get(folder + name, query, signal, this.#timeoutMs, kind === 'v');
     this.bytes += bytes.length;
     return bytes;
   }
@@ -89,16 +92,17 @@ export class Downloads {
    * @param {string} path
    * @param {Record<string, string | undefined>} query
    * @param {AbortSignal} signal
+   * @param {number} timeoutMs
    * @param {boolean} isMeasured
    */
-  async #get(path, query, signal, isMeasured = false) {
+  async #get(path, query, signal, timeoutMs = this.#timeoutMs, isMeasured = false) {
     const { route, stream } = this.#context;
     const search = Object.entries(query)
       .map(([key, value]) => `${key}=${encodeURIComponent(value ?? '')}`)
       .join('&');
     const response = await this.#pass.send(path, (current) =>
       route.request(`/hls/${stream}/${current}${search && `?${search}`}`, {
-        signal: firstOf([signal, AbortSignal.timeout(this.#timeoutMs)]),
+        signal: firstOf([signal, AbortSignal.timeout(timeoutMs)]),
       }),
     );
     const done = route.trackRequest();
