@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use headwater_media::Broadcast;
+use headwater_media::{Broadcast, BroadcastState};
 use http::StatusCode;
 
 use super::path::{PathError, Target};
@@ -80,8 +80,14 @@ pub(super) fn nothing_to_list(list: &[Arc<Rendition>], broadcast: &Broadcast) ->
     let unsupported = list.iter().find_map(|r| r.version().snapshot().unsupported.clone());
     match unsupported {
         Some(why) => not_in_hls(&why),
+        None if broadcast.state() == BroadcastState::Ended => ended_early(broadcast),
         None => wait_failed(WaitError::TimedOut),
     }
+}
+
+fn ended_early(broadcast: &Broadcast) -> Problem {
+    let why = format!("stream {} has ended before it had a segment to play", broadcast.name());
+    Problem::new(StatusCode::NOT_FOUND, "stream-not-found", "Stream not found", why).retry_after(2)
 }
 
 /// The stream's next broadcast has started on another node but has not arrived here.

@@ -11,6 +11,7 @@ mod counters;
 mod dash;
 mod demand;
 mod errors;
+mod first_segment;
 mod gaps;
 mod growing;
 #[doc(hidden)]

@@ -19,7 +19,6 @@ const SETTLED_MICROS: i64 = 3_000_000;
 const FOLLOW_MICROS: i64 = 750_000;
 /// A camera's keyframes may be ten seconds apart: that is so many waits for a source to connect.
 const WAITS_PER_KEYFRAME: u32 = 2;
-const KEYFRAMES_APART_MAX: Duration = Duration::from_secs(10);
 const SETTLED: Duration = Duration::from_micros(SETTLED_MICROS.unsigned_abs());
 
 /// The whole segments without which a player fails for good. Chromium's own, which alone has this
@@ -40,13 +39,6 @@ pub(super) fn wake_time(stream: &StreamRenditions, on_demand: Duration, segments
     let tracks = stream.broadcast().tracks();
     let target = tracks.iter().find_map(|track| track.newest()?.header().target_duration_s);
     Duration::from_secs(target.unwrap_or(0).into())
-}
-
-/// How much longer than usual a player waits for a rendition whose media arrives, but cannot be listed:
-/// the target duration is not known before a keyframe has ended the first segment.
-pub(super) fn keyframe_time(snapshot: &Snapshot) -> Duration {
-    let awaits_keyframe = snapshot.target_duration_s.is_none() && !snapshot.segments.is_empty();
-    if awaits_keyframe { KEYFRAMES_APART_MAX } else { Duration::ZERO }
 }
 
 fn has_segments(rendition: &Rendition, count: u32) -> bool {

@@ -22,12 +22,13 @@ use super::errors::{
     bad_path, bad_request, key_unavailable, media_not_found, not_in_hls, nothing_to_list,
     source_not_started, stream_not_found, stream_pending, too_far, wait_failed,
 };
+use super::first_segment::FirstSegmentWait;
 use super::gaps;
 use super::observer::RequestObserver;
 use super::path::{PathError, Query, Resource, Route, Target};
 use super::readiness::{
-    has_transcoded, is_active, is_being_transcoded, is_settled, keyframe_time, require_active,
-    require_rendition, segments_to_start, stopped, wake_time,
+    has_transcoded, is_active, is_being_transcoded, is_settled, require_active, require_rendition,
+    segments_to_start, stopped, wake_time,
 };
 use super::renditions::{self, FAR_BACKLOG, NEAR_BACKLOG, START_BACKLOG};
 use super::reply::{self, Problem, Reply};
@@ -47,8 +48,8 @@ pub struct HlsOptions {
     /// `[limits] hls_waiting` (100,000): maximum number of requests waiting for a playlist or part.
     /// Each costs about 5 KiB over HTTP/1.1. Further requests get 503.
     pub waiting: usize,
-    /// Maximum time a request waits for a stream that has just started (3 s), and 10 s more while its
-    /// first segment arrives.
+    /// Maximum time a request waits for a stream that has just started (3 s), besides the time in
+    /// which its first segment arrives.
     pub ready_timeout: Duration,
 }
 
@@ -427,6 +428,7 @@ impl HlsService {
         let patience = self.options.ready_timeout + wake_time(stream, on_demand, segments);
         // A stream that is pulled for this request has no tracks yet, and its owner is not known.
         let mut is_provisional = false;
+        let mut first_segment = FirstSegmentWait::new(stream);
         let waited = wait_until(&self.waiting, vec![stream.changes()], |changes| {
             // The wait may last longer than a source or a transcode runs without viewers.
             let was_provisional = is_provisional;
@@ -443,8 +445,10 @@ impl HlsService {
             if is_settled(&list, &wanted, stream, segments) && !awaits_copies {
                 Check::Done(())
             } else {
-                let times = list.iter().map(|one| keyframe_time(one.version().snapshot()));
-                Check::Wait(patience + times.max().unwrap_or_default())
+                for rendition in list.iter() {
+                    first_segment.observe(stream, rendition.version().snapshot());
+                }
+                Check::Wait(patience + first_segment.extension())
             }
         });
         match waited.await {
@@ -579,10 +583,12 @@ impl HlsService {
         parts: RequestParts<'_>,
     ) -> Result<Reply, Problem> {
         let mut ahead = None;
+        let mut first_segment = FirstSegmentWait::new(stream);
         let check = |_: &mut Vec<_>| {
             ahead = None;
             let version = rendition.version();
             let snapshot = version.snapshot();
+            let is_ready = snapshot.is_ready() && !first_segment.goes_on(snapshot);
             match query.msn.map(|msn| snapshot.reload(msn, query.part)) {
                 Some(Reload::TooFar { last }) if self.may_lag(stream, last, query.msn) => {
                     ahead = Some(last);
@@ -595,12 +601,13 @@ impl HlsService {
                     None if !is_active(stream, rendition) => Check::Done(Err(stopped())),
                     None => Check::Wait(self.blocking_timeout(snapshot)),
                 },
-                None | Some(Reload::Now) if snapshot.is_ready() => Check::Done(Ok(version)),
+                None | Some(Reload::Now) if is_ready => Check::Done(Ok(version)),
                 None | Some(Reload::Now) => match (&snapshot.unsupported, snapshot.ended) {
                     (Some(why), _) => Check::Done(Err(not_in_hls(why))),
                     (None, true) => Check::Done(Err(media_not_found("rendition's media"))),
                     (None, false) => {
-                        Check::Wait(self.options.ready_timeout + keyframe_time(snapshot))
+                        first_segment.observe(stream, snapshot);
+                        Check::Wait(self.options.ready_timeout + first_segment.extension())
                     }
                 },
             }

@@ -8,6 +8,7 @@ mod on_demand_audio;
 mod pulled;
 mod segment_reload;
 mod stopped;
+mod young;
 
 use std::collections::HashSet;
 use std::io::Read as _;

@@ -90,35 +90,3 @@ async fn a_first_player_keeps_its_source_running_until_the_segments_that_it_need
         assert_eq!(playlist.text().matches("#EXTINF").count(), segments, "{}", playlist.text());
     }
 }
-
-#[tokio::test(start_paused = true)]
-async fn a_player_of_a_young_stream_waits_for_its_second_keyframe() {
-    for path in ["/hls/a/index.m3u8", "/hls/a/-/video/index.m3u8"] {
-        let server = Server::with(HlsOptions::default(), Arc::new(FakeDemand::default()));
-        let asked = server.begin(path).await;
-        tokio::time::sleep(Duration::from_millis(1_500)).await;
-        let mut video = server.video();
-        video.target_duration_s = None;
-        video.begin();
-        for _ in 0..240 {
-            video.frame();
-            tokio::time::sleep(Duration::from_millis(33)).await;
-        }
-        assert!(!asked.is_finished(), "{path}");
-        video.target_duration_s = Some(8);
-        video.group_of_seconds(1);
-        assert_eq!(asked.await.unwrap().status, 200, "{path}");
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_wait_for_a_second_keyframe_ends() {
-    let server = Server::with(HlsOptions::default(), Arc::new(FakeDemand::default()));
-    let mut video = server.video();
-    video.target_duration_s = None;
-    video.group_of_seconds(1);
-    let began = tokio::time::Instant::now();
-    let answer = server.get("/hls/a/index.m3u8").await;
-    assert_eq!((answer.status, &*answer.slug()), (503, "media-not-ready"));
-    assert_eq!(began.elapsed().as_secs(), 13);
-}
