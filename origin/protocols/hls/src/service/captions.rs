@@ -45,9 +45,9 @@ pub(super) fn multivariant(
 }
 
 fn may_probe_open_segment(snapshot: &Snapshot) -> bool {
-    let are_gaps = || snapshot.listed().iter().map(|segment| segment.is_gap());
-    are_gaps().filter(|is_gap| !is_gap).count() <= SEGMENTS_PROBED
-        || are_gaps().rev().take(SEGMENTS_PROBED).any(|is_gap| is_gap)
+    let whole = || snapshot.listed().iter().filter(|segment| snapshot.lists_whole(segment));
+    whole().filter(|segment| !segment.is_gap()).count() < SEGMENTS_PROBED
+        || whole().rev().take(SEGMENTS_PROBED - 1).any(|segment| segment.is_gap())
 }
 
 /// The carrier's name and the language.

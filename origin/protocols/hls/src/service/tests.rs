@@ -572,3 +572,16 @@ async fn captions_are_ruled_out_while_shaka_would_search_the_open_segment() {
     }
     assert_eq!(ruled_out, [0, 1, 2, 5, 6]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn captions_stay_ruled_out_until_the_fourth_segment_has_a_part() {
+    let server = Server::new();
+    let mut rig = server.video();
+    (0..3).for_each(|_| rig.group_of_seconds(2));
+    rig.begin();
+    rig.frame();
+    server.settle().await;
+    let media = server.get("/hls/a/-/video/index.m3u8").await;
+    assert_eq!(media.text().matches("#EXTINF").count(), 2, "{}", media.text());
+    assert!(server.get("/hls/a/index.m3u8").await.text().contains("CLOSED-CAPTIONS=NONE"));
+}
