@@ -33,6 +33,10 @@ pub const FALLBACK_VERSION: u16 = 7;
 #[doc(hidden)]
 pub const CROWDS_VERSION: u16 = 7;
 
+/// The version that brought load reports, and the placement of clients and work by them.
+#[doc(hidden)]
+pub const PLACEMENT_VERSION: u16 = 7;
+
 /// A node's role in the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Role {
@@ -40,6 +44,18 @@ pub enum Role {
     Origin,
     /// Neither votes nor ingests.
     Relay,
+}
+
+impl Role {
+    /// Its name in the API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Origin => "origin",
+            Self::Relay => "relay",
+        }
+    }
 }
 
 /// A node's availability.
@@ -51,6 +67,19 @@ pub enum NodeState {
     Down,
     /// Alive, but about to leave: it takes no new streams.
     Draining,
+}
+
+impl NodeState {
+    /// Its name in the API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Up => "up",
+            Self::Down => "down",
+            Self::Draining => "draining",
+        }
+    }
 }
 
 /// What a node registers about itself when it starts.

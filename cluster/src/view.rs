@@ -57,6 +57,13 @@ impl View {
         self.directory.streams.changed_since(&earlier.directory.streams)
     }
 
+    /// False if a node's record may differ from that in `other`. It compares no record.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_nodes_of(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.directory.nodes, &other.directory.nodes)
+    }
+
     /// Whether anything but the index and the streams' reservations may differ from `earlier`.
     pub(crate) fn has_news_since(&self, earlier: &Self) -> bool {
         let (new, old) = (&self.directory, &earlier.directory);

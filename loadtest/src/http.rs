@@ -22,6 +22,8 @@ use crate::process::name_own_limit;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 /// Maximum size of a response body.
 const ANSWER_BYTES_MAX: usize = 256 << 10;
+/// As often as a Headwater cluster sends an offer on.
+const REDIRECTS_MAX: usize = 2;
 /// Idle connections kept per host.
 const IDLE_CONNECTIONS_MAX: usize = 8;
 
@@ -51,15 +53,27 @@ impl Http {
         Self { pool, token }
     }
 
-    /// Posts an SDP offer to a WHIP or WHEP endpoint.
+    /// Posts an SDP offer to a WHIP or WHEP endpoint, and follows redirects.
     pub(crate) async fn offer(&self, url: &str, offer: String) -> anyhow::Result<Accepted> {
-        let (status, location, body) =
-            self.send(Method::POST, url, Some(("application/sdp", offer))).await?;
-        if status != StatusCode::CREATED {
-            bail!("{status}: {}", problem(&body));
+        let (mut client, mut url) = (self.clone(), url.to_owned());
+        for _ in 0..=REDIRECTS_MAX {
+            let sdp = Some(("application/sdp", offer.clone()));
+            let (status, location, body) = client.send(Method::POST, &url, sdp).await?;
+            let location = location.map(|location| absolute(&url, &location));
+            match (status, location) {
+                (StatusCode::CREATED, session) => {
+                    let answer = String::from_utf8_lossy(&body).into_owned();
+                    return Ok(Accepted { answer, session });
+                }
+                (StatusCode::TEMPORARY_REDIRECT, Some(next)) => {
+                    // As in a browser, the token does not go along to another server.
+                    client.token.take_if(|_| absolute(&url, "/") != absolute(&next, "/"));
+                    url = next;
+                }
+                _ => bail!("{status}: {}", problem(&body)),
+            }
         }
-        let session = location.map(|location| absolute(url, &location));
-        Ok(Accepted { answer: String::from_utf8_lossy(&body).into_owned(), session })
+        bail!("the offer was sent on more than {REDIRECTS_MAX} times")
     }
 
     /// Requests JSON.

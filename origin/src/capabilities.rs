@@ -9,6 +9,7 @@ use headwater_context::{Capability, Context};
 use headwater_drm::{ContentKeys, DrmService};
 use headwater_mesh::Mesh;
 use headwater_observe::Observer;
+use headwater_placement::{Placement, Probes};
 use headwater_record::RecordService;
 use headwater_room::{Replica, RoomService};
 use headwater_settings::{SettingsService, Store};
@@ -30,6 +31,7 @@ pub(crate) struct Capabilities {
     pub(crate) sports: Arc<Sports>,
     pub(crate) standbys: Arc<Standbys>,
     pub(crate) observer: Arc<Observer>,
+    pub(crate) placement: Arc<Placement>,
 }
 
 impl Capabilities {
@@ -43,11 +45,15 @@ impl Capabilities {
         store: Arc<Store>,
     ) -> Self {
         let observer = Observer::new(context, app.probes());
+        let probes =
+            Probes { sfu: app.current_sfu(), tree: app.bridge.clone(), starts: observer.clone() };
+        let placement = Placement::new(context, probes);
         let webrtc = WebRtcService::new(
             context,
             app.current_sfu(),
             app.webrtc.clone(),
             Some(observer.clone()),
+            Some(placement.placer()),
         );
         let recordings = RecordService::new(context, observer.events());
         let versions = NodeVersions::new(&context.cluster);
@@ -76,9 +82,10 @@ impl Capabilities {
             standbys.clone(),
             Fallbacks::new(context),
             settings,
+            placement.clone(),
             // Last, since the others have events to send as they finish.
             observer.clone(),
         ];
-        Self { all, webrtc, rooms, ads, recordings, sports, standbys, observer }
+        Self { all, webrtc, rooms, ads, recordings, sports, standbys, observer, placement }
     }
 }

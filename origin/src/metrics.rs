@@ -19,6 +19,7 @@ pub fn install() {
         headwater_live::METRICS,
         headwater_mesh::METRICS,
         headwater_observe::METRICS,
+        headwater_placement::METRICS,
         headwater_record::METRICS,
         headwater_relay::METRICS,
         headwater_room::METRICS,

@@ -316,14 +316,19 @@ impl Node {
             let reloads = context.reloads.clone();
             let hls = HlsService::new(packager, app.access.clone(), demand, options::hls(tree))
                 .with_observer(capabilities.observer.requests())
-                .with_steering(move || steering_offer(&reloads.borrow()));
+                .with_steering(move || steering_offer(&reloads.borrow()))
+                .with_placer(capabilities.placement.placer(), false);
+            let listeners = [Some(&http), tls.https.as_ref()].into_iter().flatten();
+            let listeners = listeners.map(HttpServer::occupancy).collect();
+            capabilities.placement.watch_http(hls.sent_bytes(), listeners);
             players = Some(hls.clone());
             background.spawn(close_hls_on_removal(app.cluster.clone(), hls.clone()));
             let routes = Routes::of(Site::whole(&app, &context, &services), hls);
+            let tls_routes = routes.clone().over_tls(capabilities.placement.placer());
             if let Some(https) = tls.https {
                 let guest = capabilities.webrtc.share_tls_port(https.address()?.port());
                 let https = https.with_guest(guest);
-                let routes = Arc::new(routes.clone().advertising_http3(tls.http3.is_some()));
+                let routes = Arc::new(tls_routes.clone().advertising_http3(tls.http3.is_some()));
                 supervise(
                     &tasks,
                     &app.health,
@@ -334,7 +339,7 @@ impl Node {
             }
             let routes = Arc::new(routes);
             if let Some(http3) = tls.http3 {
-                let serving = http3.run(Arc::clone(&routes), drain.clone(), force.clone());
+                let serving = http3.run(Arc::new(tls_routes), drain.clone(), force.clone());
                 supervise(&tasks, &app.health, &drain, "http3", serving);
             }
             let serving = http.run(routes, drain.clone(), force.clone());

@@ -20,6 +20,7 @@ const RELOADED: &[&str] = &[
     "auth.",
     "cluster.forget_relays_after",
     "cluster.join_secret",
+    "cluster.redirect",
     "cluster.relay_secret",
     "limits.client_",
     "limits.memory_load",

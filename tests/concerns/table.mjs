@@ -13,7 +13,7 @@ export const CONCERNS = {
   'media/': 'matrix recorded remotes subsamples low_latency:: protocols::',
   'relay/': 'hops renditions rewind-cluster cluster::relay:: cluster::tree:: cluster::cache::',
   'sfu/': 'drain firewall latency layers loss matrix moment publisher slow-publisher static-screen soak::',
-  'loadtest/': 'https-load cluster::load::',
+  'loadtest/': 'https-load placement cluster::load::',
 
   'origin/base/access/': 'access openid renewal tokens access::',
   'origin/capabilities/ads/': 'monetize',
@@ -26,6 +26,8 @@ export const CONCERNS = {
     'irregular backup data fallback matrix slow-publisher static-screen cluster::failover:: low_latency:: soak::',
   'origin/capabilities/mesh/': 'drain fallback hops publisher cluster::',
   'origin/capabilities/observe/': 'fallback operations pages settings-outages',
+  'origin/base/balancer/': 'placement',
+  'origin/capabilities/placement/': 'drain placement cluster::cache::',
   'origin/capabilities/record/':
     'fallback record recorded resume rewind rewind-cluster settings-outages access::recordings::',
   'origin/capabilities/room/': 'match rooms cluster::rooms::',
@@ -101,6 +103,7 @@ export const CONCERNS = {
   'origin/web/sdk/recorded': 'recorded rewind rewind-cluster',
   'origin/web/sdk/replay': 'match sports',
   'origin/web/sdk/room': 'element journey match renewal rooms',
+  'origin/web/sdk/servers': `${PLAYER} ${PUBLISHER} placement`,
   'origin/web/sdk/slate': 'monetize',
   'origin/web/sdk/sports': 'match sports',
   'origin/web/sdk/steering': 'operations',

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::Inner;
-use crate::command::{NodeState, Role};
+use crate::command::Role;
 use crate::endpoint::Alpn;
 use crate::id::NodeId;
 use crate::state::NodeRecord;
@@ -110,16 +110,9 @@ impl Inner {
             NodeStatus {
                 id,
                 name: node.info.name.to_string(),
-                role: match node.info.role {
-                    Role::Origin => "origin",
-                    Role::Relay => "relay",
-                },
+                role: node.info.role.name(),
                 region: node.info.region.to_string(),
-                state: match node.state() {
-                    NodeState::Up => "up",
-                    NodeState::Down => "down",
-                    NodeState::Draining => "draining",
-                },
+                state: node.state().name(),
                 leader: leader == Some(id),
                 voter: voters.contains(&id),
                 address: node.info.address.clone(),

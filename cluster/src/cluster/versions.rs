@@ -103,7 +103,10 @@ impl Cluster {
         self.origins_maybe_below(COMMAND_VERSION)
     }
 
-    fn origins_maybe_below(&self, wanted: u16) -> Vec<NodeId> {
+    /// The same for origins that may run a version below `wanted`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn origins_maybe_below(&self, wanted: u16) -> Vec<NodeId> {
         let (view, versions) = (self.inner.view(), self.inner.command_versions());
         let listed =
             view.nodes().filter(|node| node.info.role == Role::Origin).map(|it| it.info.id);

@@ -122,8 +122,13 @@ pub struct Options {
     /// WHEP endpoint
     #[arg(long, default_value = "/whep/{stream}", help_heading = "Other servers")]
     pub whep_path: String,
-    /// Path of the multivariant playlist, or its whole URL, which may be https:// with --http 2
-    #[arg(long, default_value = "/hls/{stream}/index.m3u8", help_heading = "Other servers")]
+    /// Path of the multivariant playlist, or its whole URL, which may be https:// with --http 2.
+    /// These viewers follow no redirect, so the default asks a node for none
+    #[arg(
+        long,
+        default_value = "/hls/{stream}/index.m3u8?redirects=2",
+        help_heading = "Other servers"
+    )]
     pub hls_path: String,
     /// SRT stream id of publishers
     #[arg(long, default_value = "publish:{stream}", help_heading = "Other servers")]
@@ -358,7 +363,7 @@ mod tests {
         assert!(options.to_publish().unwrap().is_empty());
         let target = options.target(&options.hls_path);
         assert_eq!(target.servers, ["http://127.0.0.1:8080"]);
-        assert_eq!(target.paths, ["/hls/show/index.m3u8"]);
+        assert_eq!(target.paths, ["/hls/show/index.m3u8?redirects=2"]);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Simulates a cluster of up to a thousand relays and a million viewers: discrete events over a
-//! seeded network, with the nodes' own tree planner and parent selection.
+//! seeded network, with the nodes' own tree planner, parent selection and balancer.
 //!
-//! Planning, parent selection and the lifetime of pulls are the nodes' real code or rules. Links
+//! Those and the lifetime of pulls are the nodes' real code or rules. Links
 //! are modelled as delay and loss, with the nodes' default timeouts; uplinks are shared evenly;
 //! single frames are not simulated.
 
@@ -30,14 +30,16 @@ pub use self::run::run;
 
 use crate::units;
 
-/// Which node of its region a viewer is sent to.
+/// How a viewer finds its node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Route {
-    /// Any node, as by DNS: each node ends up taking nearly every stream
+    /// DNS leads to any node of its region, which sends it on when full: each node ends up taking
+    /// nearly every stream
     #[default]
     Any,
-    /// By stream name: a stream's viewers share few nodes, 500 on each
+    /// One name leads to any node of any region, with `[cluster] redirect = "nearest"`: a stream's
+    /// viewers share few nodes
     Stream,
 }
 
@@ -83,7 +85,7 @@ pub struct Options {
     /// Factor on the loss between regions, which is 0.1 to 0.6 %
     #[arg(long, default_value_t = 1.0, value_name = "X")]
     pub loss: f64,
-    /// Which node of its region a viewer is sent to
+    /// How a viewer finds its node
     #[arg(long, value_enum, default_value_t)]
     pub route: Route,
     /// Number of relays that fail one by one towards the end; only relays that feed others
@@ -184,8 +186,38 @@ mod tests {
         let together = run(&Options { kills: 0, route: Route::Stream, ..options(Curve::Steady) });
         let apart = run(&Options { kills: 0, ..options(Curve::Steady) }).unwrap();
         let copies = |report: &Report| report.series.last().unwrap().hop_copies;
-        assert!(copies(&together.unwrap()) * 2 < copies(&apart));
+        // A quarter of the viewers come to their own region by chance, and stay at that node.
+        assert!(copies(&together.unwrap()) * 3 < copies(&apart) * 2);
     }
+
+    /// 100 relays in ten regions, with a quarter more uplink than `curve`'s audience takes of them.
+    fn with_a_quarter_to_spare(curve: Curve, route: Route) -> Options {
+        let size =
+            Options { viewers: 20_000, relays: 100, regions: 10, kills: 0, ..options(curve) };
+        let ample = run(&Options { route, ..size.clone() }).unwrap();
+        let before_the_loss = &ample.series[85];
+        let uplink = (before_the_loss.node_mbps_mean * 1.25e6) as u64;
+        Options { route, uplink, origin_uplink: Some(size.uplink), ..size }
+    }
+
+    #[test]
+    fn with_a_quarter_to_spare_a_flash_crowd_finds_room() {
+        for route in [Route::Any, Route::Stream] {
+            let report = run(&with_a_quarter_to_spare(Curve::Flash, route)).unwrap();
+            assert!(report.overload.turned_away < 200, "{}", report.text());
+            assert_eq!(report.verdict(), None);
+        }
+    }
+
+    #[test]
+    fn with_a_quarter_to_spare_a_lost_regions_viewers_soon_play_again() {
+        for route in [Route::Any, Route::Stream] {
+            let report = run(&with_a_quarter_to_spare(Curve::RegionLost, route)).unwrap();
+            assert_eq!(report.moved_viewers.count, report.deaths.viewers, "{}", report.text());
+            assert!(report.moved_viewers.p99_ms <= 5_000.0, "{}", report.text());
+        }
+    }
+
     #[test]
     fn a_cluster_with_too_little_uplink_turns_viewers_away() {
         let fits = run(&options(Curve::Steady)).unwrap();

@@ -64,6 +64,11 @@ impl Traffic {
         (self.copies[node] + self.viewers[node] + 1) as f64 <= self.uplinks[node]
     }
 
+    /// Further streams that a node can send within a `share` of its uplink; negative above it.
+    pub(super) fn spare(&self, node: usize, share: f64) -> f64 {
+        self.uplinks[node] * share - (self.copies[node] + self.viewers[node]) as f64
+    }
+
     /// Demand on a node as a multiple of its uplink.
     pub(super) fn demand(&self, node: usize) -> f64 {
         (self.copies[node] + self.viewers[node]) as f64 / self.uplinks[node]

@@ -122,7 +122,7 @@ impl World {
         let node = |(site, at): (usize, &Site)| Node {
             id: id(site),
             role: if at.origin { Role::Origin } else { Role::Relay },
-            region: format!("r{:02}", at.region),
+            region: region_name(at.region),
             weight: 1,
             usable: at.usable,
             draining: false,
@@ -135,6 +135,10 @@ impl World {
     pub(super) fn owner(&self, stream: usize) -> usize {
         stream % self.origins
     }
+}
+
+pub(super) fn region_name(region: usize) -> String {
+    format!("r{region:02}")
 }
 
 /// Id of a node in the cluster.

@@ -98,6 +98,9 @@ impl SharedAccess {
         if let Some(secret) = cluster.origin_secret("pass") {
             access.set_pass_secret(&secret);
         }
+        if let Some(secret) = cluster.origin_secret("publish") {
+            access.set_publish_secret(&secret);
+        }
         let (inputs, to_share, unreadable_lists) = Default::default();
         let shared = Self { access, cluster, inputs, to_share, unreadable_lists };
         shared.apply_revocations();

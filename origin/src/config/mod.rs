@@ -48,6 +48,7 @@ pub(crate) const SCHEMAS: &[Schema] = &[
     headwater_record::SCHEMA,
     headwater_sources::SCHEMA,
     headwater_sports::SCHEMA,
+    headwater_placement::SCHEMA,
 ];
 
 /// A validated configuration, required to start a node.

@@ -8,7 +8,7 @@ use headwater_http::api::Api;
 use headwater_http::http3;
 use headwater_http::response_budget::{self, ResponseLimit};
 use headwater_http::server::Service;
-use headwater_http::{Content, Ends, Local, Peer, Problem, errors, params};
+use headwater_http::{Content, Ends, Local, Peer, Problem, Tls, errors, params};
 use http_body_util::Full;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -24,6 +24,7 @@ use bytes::Bytes;
 use headwater_access::Access;
 use headwater_access::request::HttpRequest;
 use headwater_hls::service::{HlsService, Reply, SharedWriter};
+use headwater_live::placer::Placer;
 use headwater_live::share::{ClientShare, ClientSlot, ClientSlots};
 use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, ALT_SVC, HeaderValue, SERVER};
 use http::request::Parts;
@@ -46,6 +47,7 @@ pub struct Routes {
     access: Access,
     starts: Option<Arc<dyn StartObserver>>,
     advertises_http3: bool,
+    is_tls: bool,
     /// Requests for media that share a connection with others. The limit on connections bounds the rest.
     multiplexed: Arc<ClientSlots>,
     share: ClientShare,
@@ -73,9 +75,15 @@ impl Routes {
             access: app.access.clone(),
             starts: site.named().map(|named| named.observer.clone() as _),
             advertises_http3: false,
+            is_tls: false,
             multiplexed: Arc::new(ClientSlots::new("hls_waiting", waiting_max)),
             share: app.sessions.client_share(&app.access),
         }
+    }
+
+    /// The same for HTTPS, whose clients `placer` sends to no plain address.
+    pub(crate) fn over_tls(self, placer: Arc<dyn Placer>) -> Self {
+        Self { hls: self.hls.with_placer(placer, true), is_tls: true, ..self }
     }
 
     /// Whether responses carry `Alt-Svc`.
@@ -140,7 +148,9 @@ impl Routes {
             if let Some(problem) = self.refusal_of_start(request.uri().path())
                 && request.method() == Method::GET
             {
-                return refusal(problem());
+                let redirect = self.hls.redirect_refused(&request.map(drop), peer.ip()).await;
+                let redirect = redirect.map(|reply| reply.into_response().map(Content::Media));
+                return redirect.unwrap_or_else(|| refusal(problem()));
             }
             if is_media(request.uri().path()) {
                 let _slot = match self.take_share(peer.ip(), request.version()) {
@@ -158,6 +168,9 @@ impl Routes {
                 return refusal(errors::refused(&why, http, &self.access));
             }
             ends.add_to(&mut request);
+            if self.is_tls {
+                request.extensions_mut().insert(Tls);
+            }
         }
         let answer = self.router.clone().oneshot(request.map(Body::new)).await;
         answer.unwrap_or_else(|never| match never {}).map(Content::Other)

@@ -57,7 +57,8 @@ impl Site {
     pub(super) fn of(app: &Arc<App>) -> Self {
         let (_, reloads) = watch::channel(Arc::clone(app.config.tree()));
         let context = app.context(reloads, HttpsClient::default());
-        let webrtc = WebRtcService::new(&context, app.current_sfu(), app.webrtc.clone(), None);
+        let webrtc =
+            WebRtcService::new(&context, app.current_sfu(), app.webrtc.clone(), None, None);
         let mesh = Mesh::new(&context, Arc::clone(&app.bridge));
         Self {
             app: Arc::clone(app),

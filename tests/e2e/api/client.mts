@@ -168,6 +168,7 @@ async function sale(api: Api) {
 }
 
 async function cluster(api: Api, { stream, relay }: Scene) {
+  assert.ok(ok(await api.GET('/api/v1/cluster/load')).nodes[0]?.version);
   ok(await api.PUT('/api/v1/cluster/tree', { body: { gateways: 3 } }));
   const { gateways, nodes } = ok(await api.GET('/api/v1/cluster'));
   assert.deepEqual([gateways, nodes.length], [3, 2]);

@@ -7,7 +7,7 @@ use crate::{read_toml, root};
 
 /// The folders of the crates, from the bottom up. A crate depends only on those in earlier layers.
 const LAYERS: &[&[&str]] = &[
-    &["media", "origin/base/system", "origin/base/tls", "origin/base/sale"],
+    &["media", "origin/base/system", "origin/base/tls", "origin/base/sale", "origin/base/balancer"],
     &["sfu", "relay", "cluster", "origin/base/access"],
     &["origin/base/live"],
     &[
@@ -36,6 +36,7 @@ const CAPABILITIES: &[&str] = &[
     "origin/capabilities/sports",
     "origin/capabilities/observe",
     "origin/capabilities/settings",
+    "origin/capabilities/placement",
 ];
 
 /// Crates that may use less than the layers below them.
@@ -43,6 +44,7 @@ const NARROW: &[(&str, &[&str])] = &[
     ("origin/base/system", &[]),
     ("origin/base/tls", &[]),
     ("origin/base/sale", &[]),
+    ("origin/base/balancer", &[]),
     ("sfu", &["media", "system"]),
     ("relay", &["media"]),
     ("cluster", &["media", "system"]),
@@ -53,7 +55,7 @@ const NARROW: &[(&str, &[&str])] = &[
     ("origin/protocols/hls", &["access", "live", "media"]),
     ("origin/protocols/transcode", &["live", "media", "system"]),
     ("origin/node/http", &["access", "hls", "live", "media", "system"]),
-    ("loadtest", &["media", "relay", "rtmp", "system"]),
+    ("loadtest", &["balancer", "media", "relay", "rtmp", "system"]),
 ];
 
 fn manifest(folder: &str) -> toml::Table {

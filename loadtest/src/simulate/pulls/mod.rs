@@ -6,6 +6,7 @@ mod search;
 #[cfg(test)]
 mod tests;
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use headwater_media::StreamName;
@@ -124,6 +125,27 @@ impl Pulls {
 
     pub(super) fn get(&self, stream: usize, node: usize) -> Option<&Pull> {
         self.streams[stream].pulls.get(&node)
+    }
+
+    pub(super) fn names(&self) -> impl Iterator<Item = &StreamName> {
+        self.streams.iter().map(|stream| &stream.name)
+    }
+
+    /// For each node, up to `count` of the streams that it pulls: those with the most viewers there.
+    pub(super) fn most_watched(&self, world: &World, count: usize) -> Vec<Vec<usize>> {
+        let mut by_node = vec![Vec::new(); world.sites.len()];
+        for (index, stream) in self.streams.iter().enumerate() {
+            for (node, pull) in &stream.pulls {
+                by_node[*node].push((Reverse(pull.viewers), index));
+            }
+        }
+        let first = |mut streams: Vec<(Reverse<u32>, usize)>| {
+            if streams.len() > count {
+                streams.select_nth_unstable(count);
+            }
+            streams.into_iter().take(count).map(|(_, stream)| stream).collect()
+        };
+        by_node.into_iter().map(first).collect()
     }
 
     fn plan(&mut self, stream: usize) -> &Plan {

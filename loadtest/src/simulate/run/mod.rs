@@ -1,5 +1,6 @@
 //! The event loop of a simulation.
 
+mod placement;
 mod viewers;
 
 use std::cmp::Reverse;
@@ -7,9 +8,10 @@ use std::collections::BinaryHeap;
 
 use headwater_relay::plan::Options as TreeOptions;
 
+use self::placement::{Placement, STEP_US};
 use self::viewers::Attempt;
 use super::Options;
-use super::crowd::{Arrival, Crowd, Curve, REGION_LOST_US};
+use super::crowd::{Crowd, Curve, REGION_LOST_US};
 use super::hops::SILENT_US;
 use super::links::LinkTotals;
 use super::overload::Overload;
@@ -48,6 +50,7 @@ enum Event {
     LoseRegion,
     Switch { at: PullId, since_us: u64 },
     Replan,
+    ReportLoads,
     Sample,
 }
 
@@ -55,6 +58,7 @@ struct Run<'a> {
     options: &'a Options,
     world: World,
     pulls: Pulls,
+    placement: Placement,
     crowd: Crowd,
     rng: Rng,
     /// The nodes that serve each region's viewers.
@@ -96,10 +100,12 @@ pub fn run(options: &Options) -> anyhow::Result<Report> {
     let pulls = Pulls::new(&world, options)?;
     let serving = (0..world.regions()).map(|region| world.serving(region)).collect();
     let links = LinkTotals::new(world.regions());
+    let placement = Placement::new(&world, &pulls, options, &mut rng);
     let mut run = Run {
         options,
         world,
         pulls,
+        placement,
         crowd,
         rng,
         serving,
@@ -143,6 +149,7 @@ impl Run<'_> {
         if self.options.curve == Curve::RegionLost {
             self.schedule(REGION_LOST_US, Event::LoseRegion);
         }
+        self.schedule(STEP_US, Event::ReportLoads);
         for second in 1..=END_US / SECOND_US {
             self.schedule(second * SECOND_US, Event::Sample);
         }
@@ -186,6 +193,10 @@ impl Run<'_> {
             }
             Event::Switch { at, since_us } => self.switch(at, since_us, now_us),
             Event::Replan => self.replan(now_us),
+            Event::ReportLoads => {
+                self.placement.report(&self.world, &self.pulls);
+                self.schedule(now_us + STEP_US, Event::ReportLoads);
+            }
             Event::Sample => self.sample(now_us),
         }
     }
@@ -222,16 +233,6 @@ impl Run<'_> {
             }
         }
         self.schedule(now_us + REPLAN_US, Event::Replan);
-    }
-
-    /// A viewer of a node that has just died moves to another one.
-    fn move_viewer(&mut self, stream: usize, node: usize, now_us: u64) {
-        let at_us = now_us + PLAYER_US.0 + self.rng.below(PLAYER_US.1);
-        let watches_us = self.crowd.steady_arrival(at_us).watches_us;
-        let region = self.world.sites[node].region;
-        let arrival = Arrival { at_us, stream, region, watches_us };
-        let attempt = Attempt { lost_us: Some(now_us), ..arrival.into() };
-        self.schedule(at_us, Event::Arrive(attempt));
     }
 
     fn switch(&mut self, at: PullId, since_us: u64, now_us: u64) {

@@ -39,6 +39,8 @@ pub struct Access {
     pub(crate) machine: Machine,
     pub(crate) policy: Arc<ArcSwap<Policy>>,
     pub(crate) pass_key: Arc<ArcSwapOption<PassKey>>,
+    /// Only origins have one.
+    pub(crate) publish_key: Arc<ArcSwapOption<PassKey>>,
     identifier: Arc<Identifier>,
     pub(crate) tickets: Arc<Tickets>,
     pub(crate) rtmp_logins: Arc<RtmpLogins>,
@@ -62,6 +64,7 @@ impl Access {
             machine: Machine::default(),
             policy: Arc::new(ArcSwap::from_pointee(policy)),
             pass_key: Arc::new(ArcSwapOption::from_pointee(pass_key)),
+            publish_key: Arc::default(),
             tickets: Arc::new(Tickets::new(Arc::clone(&identifier))),
             identifier,
             rtmp_logins: Arc::default(),
@@ -276,7 +279,8 @@ impl Access {
 
     pub(crate) async fn decide(&self, policy: &Policy, request: &AccessRequest) -> Verdict {
         let Some(anonymous) = self.without_credentials(policy, request)? else {
-            let grant = match self.check_operator_token(request) {
+            let signed = self.check_redirect_ticket(request);
+            let grant = match signed.or_else(|| self.check_operator_token(request)) {
                 Some(verdict) => verdict?,
                 None => self.identifier.identify(policy, request).await?,
             };

@@ -33,6 +33,14 @@ impl Geo {
         let nested = record.decode_path(&path!["country", "iso_code"]).ok().flatten();
         nested.or_else(|| record.decode_path(&path!["country_code"]).ok().flatten())
     }
+
+    /// The two-letter code of the continent, such as `EU`, if the database has one.
+    #[must_use]
+    pub fn continent(&self, address: IpAddr) -> Option<String> {
+        let record = self.0.lookup(address).ok()?;
+        let nested = record.decode_path(&path!["continent", "code"]).ok().flatten();
+        nested.or_else(|| record.decode_path(&path!["continent_code"]).ok().flatten())
+    }
 }
 
 impl fmt::Debug for Geo {

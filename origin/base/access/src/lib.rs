@@ -30,6 +30,8 @@ mod pattern_index;
 mod playback;
 mod policy;
 mod question;
+#[doc(hidden)]
+pub mod redirect;
 mod refusal;
 mod renewal;
 pub mod request;

@@ -14,7 +14,7 @@ use crate::question::TokenId;
 /// The shared pass changes this often, and stays valid for one more period: players never read the
 /// multivariant playlist again.
 const PERIOD_SECONDS: u64 = 12 * 3_600;
-const SIGNATURE_BYTES: usize = 16;
+pub(crate) const SIGNATURE_BYTES: usize = 16;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Pass {

@@ -129,6 +129,8 @@ impl Policy {
         let located = rule.map_or(Ok(()), |rule| {
             self.check_location(&rule.networks, &rule.countries, request.address)
         });
+        let has_credentials =
+            !request.credentials.is_empty() || request.redirect_ticket().is_some();
         match (located, request.action) {
             (Ok(()), _) if audience == Audience::Anyone => {
                 let public = request.stream.as_ref().is_some_and(|it| self.is_public(it));
@@ -136,11 +138,7 @@ impl Policy {
             }
             (Ok(()), _) => Ok(None),
             // Encoders with credentials may be anywhere.
-            (Err(_), Action::Publish)
-                if audience == Audience::Token || !request.credentials.is_empty() =>
-            {
-                Ok(None)
-            }
+            (Err(_), Action::Publish) if audience == Audience::Token || has_credentials => Ok(None),
             (Err(refusal), _) => Err(refusal),
         }
     }

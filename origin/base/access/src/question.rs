@@ -109,6 +109,9 @@ pub struct AccessRequest {
     /// It is for the stream's recordings. Nodes that do not know this decide as for the live stream.
     #[serde(default)]
     pub(crate) is_for_recordings: bool,
+    /// It starts to play or publish, so a redirect ticket counts.
+    #[serde(default)]
+    pub(crate) is_start: bool,
 }
 
 impl AccessRequest {
@@ -133,6 +136,7 @@ impl AccessRequest {
             user_agent: String::new(),
             session: None,
             is_for_recordings: false,
+            is_start: false,
         }
     }
 

@@ -4,6 +4,7 @@ mod crowds;
 mod fairness;
 mod pairs;
 mod recordings;
+mod redirects;
 mod renewal;
 mod rights;
 mod services;

@@ -17,6 +17,8 @@ pub mod listen;
 mod metric_help;
 pub mod ownership;
 #[doc(hidden)]
+pub mod placer;
+#[doc(hidden)]
 pub mod proxy_protocol;
 pub mod recode;
 pub mod sessions;

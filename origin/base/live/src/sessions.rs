@@ -347,6 +347,20 @@ impl Sessions {
         self.shared.used.load(Ordering::Relaxed)
     }
 
+    /// How many further sessions of a role fit into `[limits] sessions`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn free_slots(&self, role: Role) -> usize {
+        self.limit_for(role).saturating_sub(self.count())
+    }
+
+    fn limit_for(&self, role: Role) -> usize {
+        match role {
+            Role::Publisher => self.shared.limit,
+            Role::Viewer => self.shared.limit - self.shared.limit / PUBLISHER_RESERVE_DIVISOR,
+        }
+    }
+
     fn insert(
         &self,
         id: SessionId,
@@ -372,10 +386,7 @@ impl Sessions {
                 .increment(1);
             return Err(OpenError::Full(self.count()));
         }
-        let limit = match info.role {
-            Role::Publisher => self.shared.limit,
-            Role::Viewer => self.shared.limit - self.shared.limit / PUBLISHER_RESERVE_DIVISOR,
-        };
+        let limit = self.limit_for(info.role);
         let next = |used| (used < limit).then(|| used + 1);
         if let Err(used) = self.shared.used.try_update(Ordering::SeqCst, Ordering::SeqCst, next) {
             metrics::counter!("headwater_sessions_refused_total", "reason" => "limit").increment(1);

@@ -12,6 +12,7 @@ mod layer_requests;
 mod layer_switch;
 mod layers;
 mod metric_help;
+mod placement;
 mod renewal;
 mod reply;
 mod sessions;
@@ -34,6 +35,7 @@ use headwater_context::calls::CallKind;
 use headwater_context::meeting::{CurrentSfu, StartObserver};
 use headwater_context::{Capability, Context};
 use headwater_http::guest::Guest;
+use headwater_live::placer::Placer;
 use headwater_sfu::TurnLogin;
 use http::Uri;
 use http::request::Parts;
@@ -52,6 +54,7 @@ pub struct WebRtcService {
     sfu: CurrentSfu,
     sessions: WebRtcSessions,
     observer: Option<Arc<dyn StartObserver>>,
+    placer: Option<Arc<dyn Placer>>,
     tls_port: OnceLock<Arc<TlsPort>>,
     forwarding: forward::Slots,
     lookups: forwarded::Lookups,
@@ -64,13 +67,25 @@ impl WebRtcService {
         sfu: CurrentSfu,
         sessions: WebRtcSessions,
         observer: Option<Arc<dyn StartObserver>>,
+        placer: Option<Arc<dyn Placer>>,
     ) -> Arc<Self> {
         let config = context.startup.section::<WebRtcSection>().into_owned();
         let (context, tls_port) = (Arc::clone(context), OnceLock::new());
         Arc::new_cyclic(|this| {
             let (forwarding, this) = (forward::Slots::default(), this.clone());
             let lookups = forwarded::Lookups::new(&config.forwarded, &config.public_addresses);
-            Self { context, config, lookups, sfu, sessions, observer, tls_port, forwarding, this }
+            Self {
+                context,
+                config,
+                lookups,
+                sfu,
+                sessions,
+                observer,
+                placer,
+                tls_port,
+                forwarding,
+                this,
+            }
         })
     }
 

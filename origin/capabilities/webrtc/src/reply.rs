@@ -7,8 +7,8 @@ use axum::response::{IntoResponse as _, Response};
 use http::StatusCode;
 use http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
-    ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ALLOW, CONTENT_TYPE, ETAG, HeaderName,
-    HeaderValue, LINK, LOCATION,
+    ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ALLOW, CACHE_CONTROL, CONTENT_TYPE,
+    ETAG, HeaderName, HeaderValue, LINK, LOCATION,
 };
 
 use crate::IceServer;
@@ -61,9 +61,12 @@ pub(crate) fn endpoint() -> Response {
     ([(CONTENT_TYPE, SDP_VALUE), (ACCEPT_POST, SDP_VALUE)], ()).into_response()
 }
 
-/// 307: the client repeats its offer at `path` (RFC 9725 §4.5).
-pub(crate) fn redirect(path: &str) -> Response {
-    let redirect = value(path).map(|path| (StatusCode::TEMPORARY_REDIRECT, [(LOCATION, path)]));
+/// 307: the client repeats its offer at `location` (RFC 9725 §4.5).
+pub(crate) fn redirect(location: &str) -> Response {
+    let redirect = value(location).map(|location| {
+        let headers = [(LOCATION, location), (CACHE_CONTROL, HeaderValue::from_static("no-store"))];
+        (StatusCode::TEMPORARY_REDIRECT, headers)
+    });
     let mut response = redirect.into_response();
     allow_any_origin(&mut response);
     response

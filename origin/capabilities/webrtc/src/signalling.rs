@@ -15,7 +15,7 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::{MethodRouter, any};
 use axum::{Extension, Router};
 use headwater_access::log_limit::LogLimit;
-use headwater_access::{AccessRequest, Action, Nearness, Refusal};
+use headwater_access::{AccessRequest, Action, Nearness, Refusal, Ticket};
 use headwater_live::sessions::{Dismissal, Role, SessionInfo};
 use headwater_media::{SessionId, StreamName};
 use headwater_sfu::{CloseReason, PatchOutcome, Sfu, SfuError};
@@ -25,6 +25,7 @@ use http::header::{
 use http::request::Parts;
 use http::{HeaderMap, Method, StatusCode, Uri};
 
+use crate::placement::Newcomer;
 use crate::{
     IceServer, WebRtcService, events, forward, layer_requests, renewal, reply, standby, tls_port,
     whep, whip,
@@ -286,31 +287,45 @@ impl Request {
 
     /// `POST`: an offer for a new session.
     async fn offer(&self, stream: &StreamName, body: Body) -> Result<Response, Problem> {
+        let newcomer = Newcomer::of(self, stream);
+        if let Some(newcomer) = &newcomer
+            && let Some(redirect) = newcomer.redirect().await?
+        {
+            return Ok(redirect);
+        }
         let observer = self.service.observer.as_ref().filter(|_| self.protocol == Protocol::Whep);
         let traced = observer.filter(|_| !standby::is_requested(self));
         let mut trace = traced.and_then(|observer| observer.trace(stream, &self.parts.headers));
-        let answer = match observer.is_some_and(|observer| observer.is_uplink_full()) {
+        let admitted = match observer.is_some_and(|observer| observer.is_uplink_full()) {
             true => Err(errors::uplink_full()),
-            false => self.answer_offer(stream, body, &mut trace).await,
+            false => self.admit(stream).await,
+        };
+        let grant = admitted.as_ref().ok().map(|ticket| ticket.grant().clone());
+        let answer = match admitted {
+            Ok(ticket) => self.answer_offer(stream, body, ticket, &mut trace).await,
+            Err(problem) => Err(problem),
         };
         if let (Some(trace), Err(problem)) = (trace, &answer) {
             trace.fail(problem.to_string());
         }
-        answer
+        match newcomer {
+            Some(newcomer) => newcomer.conclude(answer, grant.as_ref()),
+            None => answer,
+        }
+    }
+
+    async fn admit(&self, stream: &StreamName) -> Result<Ticket, Problem> {
+        let admitted = self.context.access.admit(self.question(stream).for_start()).await;
+        admitted.map_err(|refusal| self.refused(&refusal))
     }
 
     async fn answer_offer(
         &self,
         stream: &StreamName,
         body: Body,
+        ticket: Ticket,
         trace: &mut Option<Box<dyn StartTrace>>,
     ) -> Result<Response, Problem> {
-        let ticket = self
-            .context
-            .access
-            .admit(self.question(stream))
-            .await
-            .map_err(|refusal| self.refused(&refusal))?;
         media_type(&self.parts.headers, SDP)?;
         let offer = self.text(body).await?;
         self.not_draining()?;

@@ -69,6 +69,8 @@ call_kinds! {
     NodeVersions = b'V',
     /// A WebRTC request for a session or a stream on another node. JSON follows.
     WebRtc = b'W',
+    /// Any call about the nodes' loads. Compressed JSON follows.
+    Loads = b'X',
     /// Asks for a node's figures of one step of the history. Its number follows, big-endian.
     HistoryStep = b'Y',
 }

@@ -30,6 +30,11 @@ pub fn encode(answer: &impl Serialize) -> Vec<u8> {
     read.map(|_| packed).unwrap_or_default()
 }
 
+/// Reverses [`encode`].
+pub fn decode<T: DeserializeOwned>(packed: &[u8]) -> anyhow::Result<T> {
+    Ok(serde_json::from_slice(&inflate(packed)?)?)
+}
+
 /// Sends `call` to other nodes, which answer by [`encode`].
 pub async fn gather<T: DeserializeOwned>(
     cluster: &Cluster,
@@ -69,7 +74,11 @@ async fn ask(cluster: &Cluster, node: &NodeInfo, call: &[u8]) -> anyhow::Result<
 }
 
 fn unpack(answer: Result<Vec<u8>, String>) -> anyhow::Result<Vec<u8>> {
-    let (packed, mut json) = (answer.map_err(anyhow::Error::msg)?, Vec::new());
-    DeflateDecoder::new(&packed[..]).take(ANSWER_BYTES_MAX).read_to_end(&mut json)?;
+    inflate(&answer.map_err(anyhow::Error::msg)?)
+}
+
+fn inflate(packed: &[u8]) -> anyhow::Result<Vec<u8>> {
+    let mut json = Vec::new();
+    DeflateDecoder::new(packed).take(ANSWER_BYTES_MAX).read_to_end(&mut json)?;
     Ok(json)
 }

@@ -29,4 +29,4 @@ mod tls;
 pub use direct::fuzz_target;
 pub use metric_help::METRICS;
 pub use problem::Problem;
-pub use service::{Content, Ends, Local, Peer};
+pub use service::{Content, Ends, Local, Peer, Tls};

@@ -138,6 +138,13 @@ impl Problem {
         self.status
     }
 
+    /// Its `type`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn slug(&self) -> &'static str {
+        self.body.slug
+    }
+
     /// Adds a response header.
     #[must_use]
     pub fn with_header(mut self, name: HeaderName, value: HeaderValue) -> Self {

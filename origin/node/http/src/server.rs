@@ -3,6 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use headwater_access::Access;
@@ -52,6 +53,21 @@ pub struct HttpServer {
     limits: HttpLimits,
     tls: Option<(Arc<ServerConfig>, Access)>,
     guest: Option<Arc<dyn Guest>>,
+    occupancy: Occupancy,
+}
+
+/// How many of a listener's connections are in use.
+#[derive(Clone)]
+pub struct Occupancy {
+    open: Arc<AtomicUsize>,
+    max: usize,
+}
+
+impl Occupancy {
+    /// From 0 to 1.
+    pub fn share(&self) -> f64 {
+        self.open.load(Ordering::Relaxed) as f64 / self.max.max(1) as f64
+    }
 }
 
 impl HttpServer {
@@ -61,7 +77,15 @@ impl HttpServer {
     /// The address cannot be bound.
     pub fn bind(options: HttpOptions) -> io::Result<Self> {
         let limits = HttpLimits { share: ClientShare::whole(), segment_files: SEGMENT_FILES_MAX };
-        Ok(Self { listener: listen::tcp(options.listen)?, options, limits, tls: None, guest: None })
+        let occupancy = Occupancy { open: Arc::default(), max: options.connections };
+        let listener = listen::tcp(options.listen)?;
+        Ok(Self { listener, options, limits, tls: None, guest: None, occupancy })
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn occupancy(&self) -> Occupancy {
+        self.occupancy.clone()
     }
 
     #[doc(hidden)]
@@ -110,6 +134,7 @@ impl HttpServer {
         let files = BodyFiles::new(self.limits.segment_files);
         let (mut arrivals, mut failures) = (Arrivals::default(), 0_u64);
         loop {
+            self.occupancy.open.store(tasks.len(), Ordering::Relaxed);
             let may_accept = slots.may_accept(tasks.len());
             let accepted = tokio::select! {
                 // Closed connections free their slots first.

@@ -46,6 +46,10 @@ pub struct Peer(pub SocketAddr);
 #[derive(Clone, Copy, Debug)]
 pub struct Local(pub SocketAddr);
 
+/// Request extension: it came to the HTTPS listener.
+#[derive(Clone, Copy, Debug)]
+pub struct Tls;
+
 /// Both ends of a connection.
 #[derive(Clone, Copy, Debug)]
 pub struct Ends {

@@ -9,6 +9,8 @@ use headwater_http::{Problem, params};
 use std::net::SocketAddr;
 
 use headwater_access::{Access, Action, Grant, Offer, Protocol};
+use headwater_cluster::id::NodeId;
+use headwater_cluster::state::NodeRecord;
 use headwater_context::meeting::Scenes as _;
 use headwater_media::captions::CaptionTracks;
 use headwater_media::{Broadcast, MediaKind, StreamName, Track, TrackName};
@@ -42,7 +44,7 @@ pub(in crate::http) struct PageStatus {
     preview: Option<Preview>,
     /// Only for publishers.
     publisher: Option<Publisher>,
-    /// Only with `?nodes=1`: the list is long, and players poll the state.
+    /// With `?nodes=1` all. With `?nodes=best` this one, and a few for the client, the best first.
     #[serde(skip_serializing_if = "Option::is_none")]
     nodes: Option<Vec<Node>>,
 }
@@ -100,6 +102,23 @@ struct Node {
     state: &'static str,
     /// Base URLs at which viewers reach it.
     http: Vec<String>,
+    /// Its place in the list of the best, from 0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rank: Option<usize>,
+}
+
+impl Node {
+    fn of(app: &App, node: &NodeRecord, rank: Option<usize>) -> Self {
+        Self {
+            this: node.info.id == app.cluster.node(),
+            name: node.info.name.to_string(),
+            role: node.info.role.name(),
+            region: node.info.region.to_string(),
+            state: node.state().name(),
+            http: node.info.http.clone(),
+            rank,
+        }
+    }
 }
 
 /// For a client that may do `action` with `stream`.
@@ -140,7 +159,13 @@ pub(in crate::http) async fn get(
         preview: Preview::of(app, &grant),
         state: broadcast.map(|broadcast| view::state_name(broadcast.state())),
         publisher: if action == Action::Publish { publisher(app, stream) } else { None },
-        nodes: params::query(parts, "nodes").map(|_| nodes(app)),
+        nodes: params::query(parts, "nodes").map(|which| match site.named() {
+            Some(named) if which == "best" => {
+                let address = params::client(peer, &parts.headers, &app.access).ip();
+                ranked_nodes(app, named.placement.rank(action, stream, address))
+            }
+            _ => all_nodes(app),
+        }),
     }))
 }
 
@@ -155,17 +180,13 @@ fn publisher(app: &App, stream: &StreamName) -> Option<Publisher> {
     Some(Publisher { id, sending: None })
 }
 
-fn nodes(app: &App) -> Vec<Node> {
-    let status = app.cluster.status();
+fn all_nodes(app: &App) -> Vec<Node> {
     let view = app.cluster.view().borrow().clone();
-    let this = status.this;
-    let nodes = status.nodes.into_iter().map(|node| Node {
-        this: node.id == this,
-        http: view.node(node.id).map(|record| record.info.http.clone()).unwrap_or_default(),
-        name: node.name,
-        role: node.role,
-        region: node.region,
-        state: node.state,
-    });
-    nodes.collect()
+    view.nodes().map(|node| Node::of(app, node, None)).collect()
+}
+
+fn ranked_nodes(app: &App, others: Vec<NodeId>) -> Vec<Node> {
+    let view = app.cluster.view().borrow().clone();
+    let nodes = [app.cluster.node()].into_iter().chain(others).filter_map(|id| view.node(id));
+    nodes.enumerate().map(|(rank, node)| Node::of(app, node, Some(rank))).collect()
 }

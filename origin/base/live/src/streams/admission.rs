@@ -119,6 +119,16 @@ impl Streams {
         }
     }
 
+    /// How many further streams this node takes from publishers.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn free_slots(&self) -> usize {
+        if self.is_draining() || self.shared.ownership.takes_nobody().is_some() {
+            return 0;
+        }
+        self.shared.options.streams_max.saturating_sub(self.shared.table.used_slots())
+    }
+
     /// Whether this node takes publishers at all.
     pub(super) fn check_accepting(&self) -> Result<(), PublishError> {
         if let Some(error) = self.shared.ownership.takes_nobody() {

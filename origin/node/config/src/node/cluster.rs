@@ -8,7 +8,9 @@ use headwater_access::Secret;
 use headwater_cluster::id::{NodeName, Region};
 use headwater_cluster::identity::JoinToken;
 
+use crate::value::keywords;
 use crate::{BaseUrl, BitRate, HostPort, HttpUrl, NodeRole, ms, secs, section};
+use crate::{Input, Value, quoted};
 
 section! {
     /// The node's identity and the port for traffic between nodes (QUIC with mutual TLS, using the
@@ -31,8 +33,9 @@ section! {
         /// The node's region: a group of nodes with low latency between them. A stream enters a
         /// region through a few gateways, which pass it on to the other nodes.
         region: Region = default_region();
-        /// Bandwidth of the node's network link. Nodes with more capacity act as their region's
-        /// gateway for more streams. Only the ratio between nodes matters.
+        /// Bandwidth of the node's network link. At nine tenths of it, new viewers are sent on to
+        /// nodes that have room. Nodes with more capacity act as their region's gateway for more
+        /// streams.
         capacity: BitRate = BitRate::mbps(1_000), in (BitRate::mbps(1), BitRate::mbps(1_000_000));
         /// "origin" votes and accepts publishers; "relay" joins a cluster of origins and serves
         /// nearby viewers. Applies only while the data folder is empty; then it is stored there.
@@ -81,6 +84,27 @@ section! {
         ephemeral: bool = false;
         /// Relays that are down for this long are removed. Set it on the origins. "0s": never.
         forget_relays_after: Duration = Duration::ZERO, in (secs(0), secs(30 * 86_400));
+    }
+    {
+        /// When this node sends a new viewer or WHIP publisher on to another node, by a 307. "full":
+        /// when it is full or draining. "nearest": also when [[regions]] has a nearer region for the
+        /// client. "never".
+        redirect: Redirect = Redirect::Full;
+        /// Whether it also does so for requests that came through a proxy. Set it if each node has a
+        /// proxy of its own and `http` names that, and never behind a cache.
+        redirect_proxied: bool = false;
+    }
+}
+
+keywords! {
+    /// When a node sends a client on to another.
+    Redirect {
+        /// When it is full or draining.
+        Full = "full",
+        /// Also when it is far from the client.
+        Nearest = "nearest",
+        /// Not at all.
+        Never = "never",
     }
 }
 

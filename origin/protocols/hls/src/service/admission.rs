@@ -36,7 +36,10 @@ pub(super) async fn identify(
         access.count_pass_refusal(&refusal);
         return Err(refused(&refusal));
     }
-    let request = http.question(access, Action::Play, Some(&target.stream), Protocol::Hls);
+    let mut request = http.question(access, Action::Play, Some(&target.stream), Protocol::Hls);
+    if matches!(target.resource, Resource::Multivariant | Resource::Manifest) {
+        request = request.for_start();
+    }
     let grant = access.authorize(&request).await;
     let grant =
         grant.map_err(|it| refused(&it).with_header(&WWW_AUTHENTICATE, http.challenge(access)))?;
@@ -56,6 +59,10 @@ pub(super) async fn identify(
 }
 
 impl Identified {
+    pub(super) fn grant(&self) -> &Grant {
+        &self.grant
+    }
+
     /// The client's pass, unless the stream needs none.
     pub(super) async fn pass(&self, access: &Access) -> Result<Option<String>, Problem> {
         access.issue_pass(&self.request, &self.grant).await.map_err(|it| problem(&it))

@@ -1,6 +1,7 @@
 //! Response metrics for `/hls/`. Each counter is looked up in the recorder once, on first use.
 
-use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use http::StatusCode;
 use metrics::Counter;
@@ -8,11 +9,15 @@ use metrics::Counter;
 use super::path::Route;
 
 /// The status codes that this service returns.
-const STATUSES: [u16; 12] = [200, 204, 206, 304, 400, 401, 403, 404, 405, 416, 429, 503];
+const STATUSES: [u16; 13] = [200, 204, 206, 304, 307, 400, 401, 403, 404, 405, 416, 429, 503];
 
 /// The counters of all routes.
 #[derive(Default)]
-pub(super) struct Counters([RouteCounters; Route::COUNT]);
+pub(super) struct Counters {
+    routes: [RouteCounters; Route::COUNT],
+    /// The sum of all routes, which the node can read.
+    pub(super) sent_bytes: Arc<AtomicU64>,
+}
 
 #[derive(Default)]
 struct RouteCounters {
@@ -29,7 +34,7 @@ impl Counters {
 
     /// Counts a response that was sent to `clients` clients.
     pub(super) fn count_many(&self, route: Route, status: StatusCode, bytes: u64, clients: u64) {
-        let Some(counters) = self.0.get(route as usize) else { return };
+        let Some(counters) = self.routes.get(route as usize) else { return };
         let known = STATUSES.iter().position(|known| *known == status.as_u16());
         match known.and_then(|at| counters.responses.get(at)) {
             Some(counter) => counter.get_or_init(|| responses(route, status)).increment(clients),
@@ -40,9 +45,10 @@ impl Counters {
 
     /// Counts bytes of a body whose response is already counted.
     pub(super) fn count_bytes(&self, route: Route, bytes: u64) {
-        let Some(counters) = self.0.get(route as usize) else { return };
+        let Some(counters) = self.routes.get(route as usize) else { return };
         let sent = || metrics::counter!("headwater_hls_sent_bytes_total", "route" => route.name());
         counters.bytes.get_or_init(sent).increment(bytes);
+        self.sent_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 }
 

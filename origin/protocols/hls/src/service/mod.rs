@@ -19,6 +19,7 @@ pub mod http1;
 mod negotiate;
 mod observer;
 mod path;
+mod placement;
 mod readiness;
 mod renditions;
 mod replay;
@@ -39,6 +40,8 @@ pub use growing::{GrowingBody, Truncated};
 #[doc(hidden)]
 pub use negotiate::{Ranged, range};
 pub use observer::{MediaRequest, RequestObserver};
+#[doc(hidden)]
+pub use placement::viewer_bitrate;
 pub use reply::Reply;
 pub use serve::{HlsOptions, HlsService};
 pub use shared_writer::SharedWriter;

@@ -222,8 +222,8 @@ pub(super) fn filled_gap(body: Rope) -> Reply {
 }
 
 /// Sends the client to `location`, a part of the request's own URL.
-pub(super) fn redirect(location: &str) -> Reply {
-    let mut reply = Reply::plain(StatusCode::FOUND, Rope::default());
+pub(super) fn redirect(status: StatusCode, location: &str) -> Reply {
+    let mut reply = Reply::plain(status, Rope::default());
     reply
         .fields
         .extend(HeaderValue::from_str(location).ok().map(|value| (http::header::LOCATION, value)));

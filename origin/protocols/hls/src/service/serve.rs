@@ -10,7 +10,7 @@ use headwater_access::Access;
 use headwater_access::request::HttpRequest;
 use headwater_media::{BroadcastState, MediaKind, TrackName};
 use http::header::{CONTENT_TYPE, HeaderValue, IF_NONE_MATCH, IF_RANGE, RANGE};
-use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
+use http::{HeaderMap, Method, Request, Response, StatusCode, Uri, Version};
 
 use super::admission::{self, Identified};
 use super::audience;
@@ -26,6 +26,7 @@ use super::first_segment::FirstSegmentWait;
 use super::gaps;
 use super::observer::RequestObserver;
 use super::path::{PathError, Query, Resource, Route, Target};
+use super::placement::Placement;
 use super::readiness::{
     has_transcoded, is_active, is_being_transcoded, is_settled, require_active, require_rendition,
     segments_to_start, stopped, wake_time,
@@ -79,6 +80,7 @@ const BLOCKING_TIMEOUT_TARGETS: u32 = 3;
 #[derive(Clone, Copy)]
 pub(super) struct RequestParts<'a> {
     uri: &'a Uri,
+    version: Version,
     pub(super) headers: &'a HeaderMap,
     /// False for `HEAD`, which does not count towards viewers.
     pub(super) body: bool,
@@ -97,6 +99,7 @@ pub struct HlsService {
     pub(super) counters: Arc<Counters>,
     queues: Arc<WaitQueues>,
     pub(super) observer: Option<Arc<dyn RequestObserver>>,
+    pub(super) placement: Option<Placement>,
     pub(super) steering: Arc<dyn Fn() -> Option<SteeringOffer> + Send + Sync>,
 }
 
@@ -120,6 +123,7 @@ impl HlsService {
             counters,
             queues,
             observer: None,
+            placement: None,
             steering: Arc::new(|| None),
         }
     }
@@ -161,17 +165,16 @@ impl HlsService {
         let target = Target::parse(request.uri().path());
         let route = target.as_ref().map_or(Route::Unknown, |target| target.resource.route());
         let (uri, headers) = (request.uri(), request.headers());
+        let parts =
+            RequestParts { uri, version: request.version(), headers, body: true, client: None };
         let reply = match *request.method() {
             Method::OPTIONS => reply::preflight(),
-            Method::GET => {
-                self.get(target, RequestParts { uri, headers, body: true, client: None }, peer)
-                    .await
-            }
+            Method::GET => self.get(target, parts, peer).await,
             Method::HEAD => {
                 // Ranges apply to GET only (RFC 9110, 14.2).
                 let mut headers = headers.clone();
                 headers.remove(RANGE);
-                let parts = RequestParts { uri, headers: &headers, body: false, client: None };
+                let parts = RequestParts { headers: &headers, body: false, ..parts };
                 reply::without_body(self.get(target, parts, peer).await)
             }
             _ => Problem::new(
@@ -262,7 +265,8 @@ impl HlsService {
             (&target.resource, &target.pass, parts.uri.query())
             && query.split('&').any(|pair| pair.starts_with("dvr="))
         {
-            return reply::redirect(&format!("/vod/{}/dvr.m3u8?{query}", target.stream));
+            let recording = format!("/vod/{}/dvr.m3u8?{query}", target.stream);
+            return reply::redirect(StatusCode::FOUND, &recording);
         }
         let mut client = None;
         if !admission::is_entitled(&self.access, &target, http) {
@@ -272,6 +276,10 @@ impl HlsService {
                 Err(refused) => return refused,
             }
         }
+        let newcomer = || self.newcomer(&target, http, parts.version);
+        if let Some(redirect) = newcomer().and_then(|it| it.redirect(client.as_deref())) {
+            return redirect;
+        }
         self.observe_start(&target, http);
         self.observe(&target, parts.uri, parts.headers);
         let parts = RequestParts { client: client.as_deref(), ..parts };
@@ -279,10 +287,14 @@ impl HlsService {
             Ok(query) => self.answer(&target, &query, parts).await,
             Err(why) => Err(bad_request("invalid-directive", why)),
         };
-        match reply {
+        let reply = match reply {
             Ok(reply) if client.is_some() => reply::private(reply),
             Ok(reply) => reply,
-            Err(problem) => problem.into_reply(),
+            Err(problem) => return problem.into_reply(),
+        };
+        match newcomer().filter(|_| parts.body) {
+            Some(newcomer) => newcomer.serve(reply, client.as_deref()),
+            None => reply,
         }
     }
 
