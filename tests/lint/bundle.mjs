@@ -1,4 +1,4 @@
-// Bundles the library into the folder that is named. Methods and the exported classes keep their names.
+// Bundles the library into the folder that is named. The exported classes and most methods keep their names.
 import fs from 'node:fs';
 import { brotliCompressSync, brotliDecompressSync } from 'node:zlib';
 import { build, transform } from 'esbuild';
@@ -46,11 +46,17 @@ const { outputFiles } = await build({
 // terser shortens the names: its own compress better than esbuild's. So do statements that no comma joins.
 // Arrows are safe, since the library calls no plain function with `new`.
 const compress = { passes: 3, sequences: false, unsafe_arrows: true };
-const mangle = { reserved: EXPORTED_CLASSES };
+// No public member begins with one of these verbs, and terser leaves the browser's own alone. `sports.js` uses some of
+// the main script's, so the bundles share their new names.
+const properties = { regex: /^(after|follow|has|is|note|take|watch)[A-Z]/ };
+const nameCache = {};
+const mangle = { reserved: EXPORTED_CLASSES, properties };
 const format = { preamble: '// Headwater. MIT OR Apache-2.0. Generated.' };
 fs.mkdirSync(process.argv[2], { recursive: true });
 for (const { path, text } of outputFiles) {
-  const { code } = await minify(text, { module: true, ecma: 2020, compress, mangle, format });
+  const { code } = await minify(text, { module: true, ecma: 2020, compress, mangle, format, nameCache });
+  // Each bundle has its own variables.
+  delete nameCache.vars;
   fs.writeFileSync(path, `${code}\n`);
 }
 

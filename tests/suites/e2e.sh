@@ -36,7 +36,7 @@ prepare_e2e() {
 # build_for_specs NAME…
 build_for_specs() {
   build_program headwater headwater "${WEB_FROM_DISK[@]}" || return
-  if is_among https-load "$@"; then build_program headwater-loadtest headwater-loadtest; fi
+  if is_among https-load "$@" || is_among placement "$@"; then build_program headwater-loadtest headwater-loadtest; fi
 }
 
 list_specs() {

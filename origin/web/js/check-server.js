@@ -43,7 +43,7 @@ export async function measureRoundTrip(exchange) {
  */
 export async function fetchStatus(url, { stream, token }, signal) {
   try {
-    const address = withQuery(`${url}/play/${stream}/-/status`, { token, nodes: '1' });
+    const address = withQuery(`${url}/play/${stream}/-/status`, { token, nodes: 'best' });
     const response = await fetch(address, { cache: 'no-store', signal: withTimeout(signal) });
     return response.ok ? await response.json() : null;
   } catch {

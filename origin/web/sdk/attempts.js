@@ -77,6 +77,7 @@ export class Attempts {
     const wasWaiting = this.isWaiting;
     this.isWaiting = false;
     this.#hasEverPlayed ||= hasPlayed;
+    this.#route.avoidsRedirects = !hasPlayed && hasStatus(cause, 0);
     this.#failures = hasPlayed ? 0 : this.#failures + 1;
     if (hasPlayed) {
       this.#overloadWaits = 0;

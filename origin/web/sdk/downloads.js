@@ -2,6 +2,7 @@
 import { Pass } from './pass.js';
 import { parsePlaylist } from './playlist.js';
 import { readBody } from './request.js';
+import { NO_REDIRECT } from './servers.js';
 import { firstOf } from './waiting.js';
 
 /** @import { Adaptation } from './adaptation.js' */
@@ -39,7 +40,7 @@ export class Downloads {
    * @param {AbortSignal} signal
    */
   followToken(signal) {
-    this.#pass.follow(this.#context.token, async () => (await this.multivariant(null, signal)).text, signal);
+    this.#pass.follow(this.#context.token, async () => (await this.multivariant(null, signal, true)).text, signal);
   }
 
   /**
@@ -47,12 +48,20 @@ export class Downloads {
    * @param {Rendition | null} known
    * @param {AbortSignal} signal
    */
-  async multivariant(known, signal) {
+  async multivariant(known, signal, isRenewal = false) {
     const [pass = ''] = /^-\/~[^/]+\//.exec(known?.folder ?? '') ?? [];
     const token = this.#context.token.value;
     const query = known ? {} : { CMCD: this.#context.cmcd({ ot: 'm' }) };
     const access = token && !pass && { token };
-    const bytes = await this.#get(pass + this.#entry, { ...query, ...access }, signal, LISTING_TIMEOUT_MS);
+    // A player that is under way stays with its node.
+    const redirects = known || isRenewal ? NO_REDIRECT : this.#context.route.redirects;
+    const placement = redirects && !pass && { redirects };
+    const bytes = await this.#get(
+      pass + this.#entry,
+      { ...query, ...access, ...placement },
+      signal,
+      LISTING_TIMEOUT_MS,
+    );
     return { text: new TextDecoder().decode(bytes), pass };
   }
 

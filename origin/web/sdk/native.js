@@ -2,6 +2,7 @@
 import { PlayerError } from './errors.js';
 import { Licences } from './licences.js';
 import { withQuery } from './request.js';
+import { NO_REDIRECT } from './servers.js';
 import { nextEvent } from './waiting.js';
 
 /** @import { Engine, EngineContext, Measurement } from './types.js' */
@@ -32,8 +33,9 @@ export class NativeEngine {
     const token = this.#context.token.value;
     const path = `/hls/${stream}/index.m3u8`;
     // The element would not say why it fails.
-    await route.request(token ? `${path}?${new URLSearchParams({ token })}` : path, { signal });
-    video.src = withQuery(route.server.url + path, { token });
+    const { search } = new URL(withQuery(route.server.url, { token, redirects: route.redirects }));
+    await route.request(path + search, { signal });
+    video.src = withQuery(route.server.url + path, { token, redirects: NO_REDIRECT });
     this.#context.resume();
     const event = await new Promise((resolve, reject) => {
       new Licences(this.#context, reject).follow(signal);

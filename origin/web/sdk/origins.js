@@ -1,6 +1,7 @@
 // The origins that a publisher may use, and what they say about its stream.
 import { WATCH_MS, watch } from './reachability.js';
 import { DENIED, hasStatus, json, withQuery } from './request.js';
+import { NO_REDIRECT } from './servers.js';
 import { firstOf, nextEvent, pause } from './waiting.js';
 
 /** @import { PublisherErrorCode } from './publisher-errors.js' */
@@ -49,7 +50,8 @@ export class Origins {
   }
 
   get endpoint() {
-    return withQuery(`${this.server.url}/whip/${this.#stream}`, { token: this.#token.value });
+    const redirects = this.#servers.isFixed || performance.now() < this.#orphanUntil ? NO_REDIRECT : null;
+    return withQuery(`${this.server.url}/whip/${this.#stream}`, { token: this.#token.value, redirects });
   }
 
   others() {
@@ -85,7 +87,8 @@ export class Origins {
   }
 
   /** @param {Session} session */
-  noteSession({ location }) {
+  noteSession({ location, endpoint }) {
+    this.server = this.#servers.sentOnTo(endpoint) ?? this.server;
     if (location) this.#ids = [...this.#ids.slice(-16), location.slice(location.lastIndexOf('/') + 1)];
   }
 
@@ -104,10 +107,10 @@ export class Origins {
       const token = this.#token.value;
       let waitMs = NODES_REFRESH_MS;
       try {
-        const { nodes = [], access_left_ms: leftMs } = await this.#status({ nodes: '1' });
-        // Relays have no ingest.
+        const { nodes = [], access_left_ms: leftMs } = await this.#status({ nodes: 'best' });
+        // An older node also names the relays that take no publishers.
         this.#servers.merge(
-          nodes.filter((node) => node.this || node.role !== 'relay'),
+          nodes.filter((node) => node.this || node.rank || node.role !== 'relay'),
           url,
         );
         this.#token.noteLifetime(token, leftMs);

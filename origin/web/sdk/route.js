@@ -1,6 +1,6 @@
 // Watches a player's node, and fails over to another when it dies.
 import { UNAVAILABLE, hasStatus, request } from './request.js';
-import { PROBE_MS, lives, readiness } from './servers.js';
+import { NO_REDIRECT, PROBE_MS, lives, readiness } from './servers.js';
 import { aborted, backOff, firstOf, pause } from './waiting.js';
 
 /** @import { Server, Servers } from './servers.js' */
@@ -34,6 +34,8 @@ export class Route {
   moved = null;
   /** True if no node answered in the last round of probes. */
   allDown = false;
+  /** Set after a request without an answer, which may have been sent on to a node that the page cannot reach. */
+  avoidsRedirects = false;
   /** When the node last answered an engine's request. */
   answeredAt = -Infinity;
   /**
@@ -74,6 +76,11 @@ export class Route {
 
   get several() {
     return this.#servers.several;
+  }
+
+  /** The query's `redirects` for a start. */
+  get redirects() {
+    return this.avoidsRedirects || this.#servers.isFixed ? NO_REDIRECT : null;
   }
 
   /** For how long a request has been pending without a sign of the node. */
@@ -117,6 +124,15 @@ export class Route {
    */
   moveTo(server, inOrder = true) {
     this.#use(server, inOrder);
+  }
+
+  /**
+   * Records an answer from `url`. If the request was sent on, the player stays with the node that took it.
+   * @param {string} url
+   */
+  noteAnswer(url) {
+    this.answeredAt = performance.now();
+    this.#server = this.#servers.sentOnTo(url) ?? this.#server;
   }
 
   start() {
@@ -279,7 +295,7 @@ export class Route {
       try {
         const signal = firstOf([leaving, ...(options.signal ? [options.signal] : [])]);
         const response = await request(server.url + path, { ...options, signal });
-        this.answeredAt = performance.now();
+        this.noteAnswer(response.url);
         this.noteActivity();
         return response;
       } catch (error) {

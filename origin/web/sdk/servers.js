@@ -10,7 +10,6 @@ import { aborted } from './waiting.js';
  * @property {string} name
  * @property {number} failedAt when a probe last failed
  * @property {number} refusedAt when it last refused or failed a request
- * @property {boolean} [inOtherRegion]
  * @property {Promise<boolean> | null} [probe] the probe in flight
  */
 
@@ -19,6 +18,8 @@ export const PROBE_MS = 500;
 /** Enough for a new TLS connection over a long link. The video plays on meanwhile. */
 const READINESS_MS = 2000;
 const SERVERS_MAX = 32;
+/** As `redirects` in a query: the request has been sent on as often as it may, so the node keeps it. */
+export const NO_REDIRECT = '2';
 
 /**
  * A base URL without a trailing slash; null if the page cannot use it.
@@ -38,31 +39,17 @@ export function baseOf(text, page = window.location.href) {
   return `${url.origin}${url.pathname}`.replace(/\/+$/, '');
 }
 
-/**
- * @param {string} url
- * @param {string} name
- * @returns {Server}
- */
-function newServer(url, name) {
-  return { url, name, failedAt: -Infinity, refusedAt: -Infinity };
-}
-
-/**
- * @template T
- * @param {T[]} list
- */
-function shuffled(list) {
-  return list
-    .map((item) => ({ item, key: Math.random() }))
-    .sort((a, b) => a.key - b.key)
-    .map(({ item }) => item);
-}
-
-/** The known nodes, in order of preference. */
+/** The nodes that a client would use, in order of preference. */
 export class Servers {
   list;
+  /** Whether the page has named them, so that no other is used. */
+  isFixed;
   #home;
-  #isFixed;
+  /**
+   * Also those that have left the list, by base URL.
+   * @type {Map<string, Server>}
+   */
+  #known = new Map();
 
   /**
    * @param {string} home base URL of the node that names the others
@@ -70,36 +57,53 @@ export class Servers {
    */
   constructor(home, given = []) {
     this.#home = home;
-    this.#isFixed = given.length > 0;
-    const bases = this.#isFixed ? [...new Set(given)] : [home];
-    this.list = bases.slice(0, SERVERS_MAX).map((url) => newServer(url, new URL(url).host));
+    this.isFixed = given.length > 0;
+    const bases = this.isFixed ? [...new Set(given)] : [home];
+    this.list = bases.slice(0, SERVERS_MAX).map((url) => this.#at(url));
   }
 
   get several() {
     return this.list.length > 1;
   }
 
+  /** @param {string} url */
+  #at(url) {
+    const server = this.#known.get(url) ?? { url, name: new URL(url).host, failedAt: -Infinity, refusedAt: -Infinity };
+    this.#known.set(url, server);
+    return server;
+  }
+
   /**
-   * Adds new nodes in random order, so that a failed node's viewers spread over the others. Nodes
-   * in the region of the node that lists them come first.
+   * The node that has answered at `url`, if another node has sent the request there.
+   * @param {string} url
+   */
+  sentOnTo(url) {
+    const [, base] = /^(.*?)\/(?:hls|wh[ie]p)\/.*[?&]redirects=/.exec(url) ?? [];
+    return base ? this.#at(base) : undefined;
+  }
+
+  /**
+   * Replaces the list by the nodes that a node has named. The home node stays, as the last resort.
    * @param {NonNullable<PageStatus['nodes']>} nodes
-   * @param {string} from base URL of the node that lists them
+   * @param {string} from base URL of the node that names them
    */
   merge(nodes, from = this.#home) {
     const region = nodes.find((node) => node.this)?.region;
-    for (const node of shuffled(nodes)) {
+    // An older node ranks none. Then its region comes first, at random, so that a failed node's viewers spread.
+    const ranked = nodes
+      .map((node) => ({ node, rank: node.this ? -1 : (node.rank ?? (node.region === region ? 0 : 1) + Math.random()) }))
+      .sort((a, b) => a.rank - b.rank);
+    const listed = [];
+    for (const { node } of ranked) {
       const bases = (node.http ?? []).map((one) => baseOf(one)).filter((base) => base !== null);
       if (node.this) bases.unshift(from);
-      const known = this.list.find(({ url }) => bases.includes(url));
-      if (known) {
-        known.name = node.name;
-      } else if (!this.#isFixed && bases.length > 0 && node.state === 'up' && this.list.length < SERVERS_MAX) {
-        this.list.push({ ...newServer(bases[0], node.name), inOtherRegion: node.region !== region });
-      }
+      const url = bases.find((base) => this.#known.has(base)) ?? (node.state === 'up' && bases[0]);
+      if (!url) continue;
+      const server = this.#at(url);
+      server.name = node.name;
+      listed.push(server);
     }
-    // Region outranks the time of discovery. The sort is stable, so the home node stays first.
-    const distanceOf = (/** @type {Server} */ server) => (server.inOtherRegion ? 1 : 0);
-    this.list.sort((a, b) => distanceOf(a) - distanceOf(b));
+    if (!this.isFixed) this.list = [...new Set([...listed.slice(0, SERVERS_MAX - 1), this.#at(this.#home)])];
   }
 }
 

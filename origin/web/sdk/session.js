@@ -65,6 +65,8 @@ export class Session {
   #pc;
   /** Whether the peer connection has ever connected. */
   reached = false;
+  /** The URL that has answered the offer, which is another node's after a redirect. */
+  endpoint = '';
   /**
    * URL of the layer resource, if the node offers one.
    * @type {string | null}
@@ -156,11 +158,13 @@ export class Session {
     if (!location) {
       throw new NodeError(response.status, 'no-location', 'The node’s answer has no Location header.', null);
     }
+    const answered = response.redirected ? response.url : endpoint;
+    this.endpoint = answered;
     // A proxy may serve the node under a path prefix.
-    const prefix = endpoint.slice(0, endpoint.search(/\/wh[ie]p\//));
+    const prefix = answered.slice(0, answered.search(/\/wh[ie]p\//));
     /** @param {string} path */
     const resolveUrl = (path) =>
-      withQuery(/^\/wh[ie]p\//.test(path) ? prefix + path : new URL(path, endpoint).href, {
+      withQuery(/^\/wh[ie]p\//.test(path) ? prefix + path : new URL(path, answered).href, {
         token: new URL(endpoint).searchParams.get('token'),
       });
     this.#location = resolveUrl(location);

@@ -116,7 +116,8 @@ export class StreamStatus {
    * @param {AbortSignal} signal
    */
   async follow({ stream, route, servers, report, onAnswer }, signal) {
-    let listedAt = -Infinity;
+    let listedAt = 0;
+    let listedBy = '';
     signal.addEventListener('abort', () => {
       const last = this.offsetMs === null ? null : report();
       if (last)
@@ -125,7 +126,7 @@ export class StreamStatus {
     this.poll = async () => {
       const { url } = route.server;
       const sentAt = performance.now();
-      const nodes = sentAt - listedAt > POLL_MAX_MS / 2 ? '1' : null;
+      const nodes = url !== listedBy || sentAt - listedAt > POLL_MAX_MS / 2 ? 'best' : null;
       try {
         const query = { token: this.#token.value, nodes, CMCD: report() };
         const status = /** @type {PageStatus} */ (await json(withQuery(`${url}/play/${stream}/-/status`, query)));
@@ -147,6 +148,7 @@ export class StreamStatus {
         if (status.nodes) {
           servers.merge(status.nodes, url);
           listedAt = sentAt;
+          listedBy = url;
         }
       } catch (error) {
         if (error instanceof NodeError && error.members.offer) this.offer = { ...error.members.offer, from: 0 };

@@ -78,8 +78,8 @@ export interface PageStatus {
   preview: (Offer & { left_ms: number }) | null;
   /** Only for publishers. `id` is a prefix; `sending` is null for a session on another node. */
   publisher: { id: string; sending: boolean | null } | null;
-  /** Only with `?nodes=1`. `this` marks the node that responds. */
-  nodes?: (ClusterNode & { this: boolean })[];
+  /** All with `?nodes=1`; a few with `?nodes=best`, each with its `rank`. `this` marks the node that responds. */
+  nodes?: (ClusterNode & { this: boolean; rank?: number })[];
 }
 
 /** What the operator's service tells a viewer who has yet to pay. */

@@ -6,6 +6,7 @@ import { matchLanguage, primaryOf } from './language.js';
 import { awaitsOwnSlot, messageOf, request, withQuery } from './request.js';
 import { lost } from './session.js';
 import { bestWithin } from './source.js';
+import { NO_REDIRECT } from './servers.js';
 import { Standby } from './standby.js';
 import { aborted, backOff, firstOf, nextEvent, pause } from './waiting.js';
 
@@ -74,11 +75,12 @@ export class WebRtcEngine {
     const done = route.trackRequest();
     const waits = isWaiting && waitingRequests < WAITING_REQUESTS_MAX;
     if (waits) waitingRequests += 1;
-    await this.#open(this.#connection, route.server, firstOf([signal, route.leaving]), { wait: waits }).finally(() => {
+    const mode = { wait: waits, redirects: route.redirects };
+    await this.#open(this.#connection, route.server, firstOf([signal, route.leaving]), mode).finally(() => {
       if (waits) waitingRequests -= 1;
       done();
     });
-    route.answeredAt = performance.now();
+    route.noteAnswer(this.#connection.session.endpoint);
     for (;;) {
       await this.#receive(signal);
       if (!this.#next || signal.aborted) return;
@@ -100,9 +102,10 @@ export class WebRtcEngine {
    * @param {Connection} connection
    * @param {Server} server
    * @param {AbortSignal} signal
-   * @param {{wait?: boolean, standby?: boolean}} mode whether the node waits for the stream to start, or holds it back
+   * @param {{wait?: boolean, standby?: boolean, redirects?: string | null}} mode whether the node waits for the stream to
+   * start, holds it back, or may send the offer on
    */
-  async #open(connection, server, signal, { wait = false, standby = false } = {}) {
+  async #open(connection, server, signal, { wait = false, standby = false, redirects = NO_REDIRECT } = {}) {
     const { stream, token, options, status, onEvents } = this.#context;
     connection.events.onmessage = ({ data }) => onEvents([JSON.parse(data)]);
     const { language, targetLatency } = options;
@@ -111,6 +114,7 @@ export class WebRtcEngine {
       language: language && (matchLanguage(status.languages, language) ?? primaryOf(language)),
       wait: wait ? String(WAIT_SECONDS) : null,
       standby: standby ? '1' : null,
+      redirects,
       target_latency_ms: targetLatency?.toFixed(),
     };
     await connection.session.open(

@@ -32,7 +32,12 @@ export class Network {
     signal?.throwIfAborted();
     const request = { method, url: new URL(address), body, at: performance.now() };
     this.#requests.push(request);
-    return unlessAborted(this.#exchange(request), signal);
+    const response = await unlessAborted(this.#exchange(request), signal);
+    const isRedirect = response.status === 307;
+    const last = isRedirect ? await this.fetch(response.headers.get('location'), { method, body, signal }) : response;
+    const url = isRedirect ? last.url : request.url.href;
+    const members = { url: { value: url, configurable: true }, redirected: { value: isRedirect, configurable: true } };
+    return Object.defineProperties(last, members);
   };
 
   /** The requests so far for which `METHOD URL` matches `pattern`. */

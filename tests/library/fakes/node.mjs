@@ -8,6 +8,8 @@ export class FakeNode {
   isDraining = false;
   /** A full node refuses WebRTC sessions. */
   isFull = false;
+  /** The node to which it sends new clients on. */
+  sendsOnTo = null;
   signalling = new Signalling(this);
   /** While it is down, what becomes of a request. */
   #outage = null;
@@ -44,6 +46,8 @@ export class FakeNode {
 
   async answer(request) {
     if (this.#outage) return this.#outage();
+    const onward = this.#onwardUrl(request);
+    if (onward) return new Response(null, { status: 307, headers: { location: onward } });
     const response = await this.#route(request).catch((error) => {
       if (error instanceof Problem) return error.toResponse();
       // The library would take a mistake in a fake for a network error.
@@ -52,6 +56,16 @@ export class FakeNode {
       });
     });
     return this.#outage ? this.#outage() : response;
+  }
+
+  /** As in `origin/capabilities/placement`, except that the token stands for its ticket. */
+  #onwardUrl({ method, url }) {
+    const isStart = !url.pathname.includes('/-/') && (method === 'POST' || url.pathname.endsWith('/index.m3u8'));
+    const redirects = Number(url.searchParams.get('redirects'));
+    if (!this.sendsOnTo || !isStart || redirects >= 2 || url.searchParams.has('standby')) return null;
+    const onward = new URL(url.pathname + url.search, this.sendsOnTo.url);
+    onward.searchParams.set('redirects', redirects + 1);
+    return onward.href;
   }
 
   async #route(request) {

@@ -189,7 +189,6 @@ type Server = {
 	 * when it last refused or failed a request
 	 */
 	refusedAt: number;
-	inOtherRegion?: boolean;
 	/**
 	 * the probe in flight
 	 */
@@ -198,6 +197,8 @@ type Server = {
 declare class Servers {
 	#private;
 	list: Server[];
+	/** Whether the page has named them, so that no other is used. */
+	isFixed: boolean;
 	/**
 	 * @param {string} home base URL of the node that names the others
 	 * @param {string[]} given base URLs to use instead of that node and its cluster
@@ -205,10 +206,14 @@ declare class Servers {
 	constructor(home: string, given?: string[]);
 	get several(): boolean;
 	/**
-	 * Adds new nodes in random order, so that a failed node's viewers spread over the others. Nodes
-	 * in the region of the node that lists them come first.
+	 * The node that has answered at `url`, if another node has sent the request there.
+	 * @param {string} url
+	 */
+	sentOnTo(url: string): Server | undefined;
+	/**
+	 * Replaces the list by the nodes that a node has named. The home node stays, as the last resort.
 	 * @param {NonNullable<PageStatus['nodes']>} nodes
-	 * @param {string} from base URL of the node that lists them
+	 * @param {string} from base URL of the node that names them
 	 */
 	merge(nodes: NonNullable<PageStatus["nodes"]>, from?: string): void;
 }
@@ -227,6 +232,8 @@ declare class Route {
 	} | null;
 	/** True if no node answered in the last round of probes. */
 	allDown: boolean;
+	/** Set after a request without an answer, which may have been sent on to a node that the page cannot reach. */
+	avoidsRedirects: boolean;
 	/** When the node last answered an engine's request. */
 	answeredAt: number;
 	/**
@@ -246,6 +253,8 @@ declare class Route {
 	constructor(servers: Servers, onChange?: () => void);
 	get server(): Server;
 	get several(): boolean;
+	/** The query's `redirects` for a start. */
+	get redirects(): "2" | null;
 	/** For how long a request has been pending without a sign of the node. */
 	get silenceMs(): number;
 	/** Aborted when the player leaves the current node. */
@@ -263,6 +272,11 @@ declare class Route {
 	 * @param {boolean} inOrder whether the old node is still serving
 	 */
 	moveTo(server: Server, inOrder?: boolean): void;
+	/**
+	 * Records an answer from `url`. If the request was sent on, the player stays with the node that took it.
+	 * @param {string} url
+	 */
+	noteAnswer(url: string): void;
 	start(): void;
 	stop(): void;
 	/** Records that the node has sent something. */
@@ -401,7 +415,7 @@ declare class Downloads {
 	 * @param {Rendition | null} known
 	 * @param {AbortSignal} signal
 	 */
-	multivariant(known: Rendition | null, signal: AbortSignal): Promise<{
+	multivariant(known: Rendition | null, signal: AbortSignal, isRenewal?: boolean): Promise<{
 		text: string;
 		pass: string;
 	}>;
@@ -658,9 +672,10 @@ interface PageStatus {
 		id: string;
 		sending: boolean | null;
 	} | null;
-	/** Only with `?nodes=1`. `this` marks the node that responds. */
+	/** All with `?nodes=1`; a few with `?nodes=best`, each with its `rank`. `this` marks the node that responds. */
 	nodes?: (ClusterNode & {
 		this: boolean;
+		rank?: number;
 	})[];
 }
 interface Offer {
