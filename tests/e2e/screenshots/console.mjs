@@ -22,8 +22,8 @@ export async function shootConsole(browser, { admin }) {
   await save(page, 'console-tokens', 580);
 
   await ops.follow('Cluster');
-  await ops.row('relay-2').waitFor();
-  await save(page, 'console-cluster', 780);
+  await ops.row('relay-2', 'MiB').waitFor();
+  await save(page, 'console-cluster', 1180);
 
   await ops.follow('Recordings');
   await ops.press(`Play and cut ${STREAM}`);

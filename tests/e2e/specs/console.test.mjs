@@ -377,6 +377,7 @@ test('a node is drained and taken back, and the audit log says by whom', async (
   const readiness = async () => (await fetch(`${origins[2].url}/readyz`)).status;
   await ops.follow('Cluster');
   await ops.page.getByRole('img', { name: '4 nodes in 2 regions' }).waitFor();
+  for (const { name } of origins) await ops.row(name, /\d+ %/, /\d MiB/, /\d\.\d+\.\d/).waitFor();
   await ops.press('Drain console-3');
   await ops.confirm('Drain');
   await ops.page.locator('.node.draining', { hasText: 'console-3' }).waitFor();

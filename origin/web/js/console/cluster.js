@@ -4,6 +4,7 @@ import { clusterPicture, stateOf } from './cluster-picture.js';
 import { ask } from './dialog.js';
 import { h, render } from './dom.js';
 import { capitalized, count } from './format.js';
+import { loadTable, readLoads } from './node-load.js';
 import { notify } from './notice.js';
 import { mayManage, session } from './session.js';
 import { actions, banner, note, pageHead, pending, pill, row, rowButton, table } from './widgets.js';
@@ -32,7 +33,7 @@ function askToDrain(node) {
   ask(`Drain ${node.name}?`, {
     content: [
       note(
-        'The node refuses new publishers, and tells load balancers that it is not ready. Its cameras move to other origins, with a pause of a few seconds. Its other sessions go on, and the built-in player moves to other nodes.',
+        'The node refuses new publishers, and tells load balancers that it is not ready. Its cameras move to other origins, with a pause of a few seconds. Its other sessions go on, and the built-in player moves to other nodes. New viewers are sent on to others.',
       ),
       !hasOtherOrigin && banner('warn', 'No other origin is up, so the cluster will refuse all new publishers.'),
     ],
@@ -81,12 +82,14 @@ export function clusterView() {
   const drawing = h('div');
   const list = pending();
   async function refresh() {
+    const loads = await readLoads();
     const { cluster } = session;
     render(drawing, clusterPicture(cluster, drawing.clientWidth));
     render(
       list,
       cluster.warning && banner('warn', cluster.warning),
       table('Nodes', ['Node', 'Role', 'Region', 'State', 'Streams', ''], cluster.nodes.map(nodeRow)),
+      loadTable(cluster.nodes, loads),
     );
   }
   const content = [

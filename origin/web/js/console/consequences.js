@@ -27,6 +27,7 @@ const EFFECTS = {
   captions: 'These caption settings no longer apply.',
   angles: 'Players no longer offer these angles.',
   'steering.pathways': 'Players are no longer steered to this CDN.',
+  regions: 'Its viewers are no longer sent to this region.',
 };
 
 /** @type {Partial<Record<string, string>>} of the sections that have `enabled` */

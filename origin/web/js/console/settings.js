@@ -27,6 +27,7 @@ const TITLES = {
   captions: 'Captions',
   angles: 'Angles',
   'steering.pathways': 'CDN pathways',
+  regions: 'Regions',
 };
 const COLUMNS = ['Entry', 'Values', ''];
 /** How many of a section's first entries are checked for hiding a listed one. */

@@ -48,6 +48,20 @@ export interface Member {
   http: string[];
 }
 
+/** What a node has last reported. */
+export interface NodeLoad {
+  id: number;
+  version: string;
+  load: number;
+  cpu: number;
+  bitrate: number;
+  viewers: number;
+  memory_bytes: number | null;
+  memory_total_bytes: number | null;
+  disk_free_bytes: number | null;
+  disk_total_bytes: number | null;
+}
+
 export interface Cluster {
   this: number;
   quorum: boolean;
