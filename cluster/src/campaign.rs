@@ -9,9 +9,12 @@ use std::time::{Duration, Instant};
 
 use crate::id::NodeId;
 
-/// Time for one voter's election: a round trip each for pre-vote and vote, and a sync on each side
-/// (2 to 10 ms, or 50 ms on a busy disk).
+/// Time for one voter's election among nearby nodes, with a sync on each side (2 to 10 ms, or 50 ms
+/// on a busy disk).
 pub const TURN: Duration = Duration::from_millis(150);
+
+/// Round trips count in whole steps, so that voters who measure about the same have the same turns.
+const ROUND_TRIP_STEP_MS: u128 = 50;
 
 /// The latest vote that a node knows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -29,6 +32,8 @@ pub struct LastVote {
 pub struct Campaign {
     /// The newest vote, and when it was first seen.
     last: Option<(LastVote, Instant)>,
+    /// What a turn takes beyond [`TURN`].
+    travel: Duration,
 }
 
 impl Campaign {
@@ -37,6 +42,14 @@ impl Campaign {
         if self.last.is_none_or(|(last, _)| last != vote) {
             self.last = Some((vote, now));
         }
+    }
+
+    /// Lengthens the turns by a `round_trip` each for pre-vote and vote.
+    #[doc(hidden)]
+    pub fn allow_for(&mut self, round_trip: Duration) {
+        let steps = (round_trip.as_millis() + ROUND_TRIP_STEP_MS / 2) / ROUND_TRIP_STEP_MS;
+        let millis = u64::try_from(2 * steps * ROUND_TRIP_STEP_MS).unwrap_or(u64::MAX);
+        self.travel = Duration::from_millis(millis);
     }
 
     /// Whether `me` should campaign now. `free_from` is when the failed leader's lease ends, or
@@ -51,12 +64,13 @@ impl Campaign {
         now: Instant,
     ) -> bool {
         let Some((vote, seen)) = self.last else { return false };
+        let turn = TURN + self.travel;
         // A candidate's turn starts when its candidacy is first seen.
-        let from = if vote.leads { free_from } else { Some(seen + TURN) };
+        let from = if vote.leads { free_from } else { Some(seen + turn) };
         let Some(waited) = from.and_then(|from| now.checked_duration_since(from)) else {
             return false;
         };
-        let turns = usize::try_from(waited.as_millis() / TURN.as_millis()).unwrap_or(0);
+        let turns = usize::try_from(waited.as_millis() / turn.as_millis()).unwrap_or(0);
         turns.checked_rem(alive.len()).and_then(|turn| alive.get(turn)) == Some(&me)
     }
 }
@@ -103,6 +117,16 @@ mod tests {
             for at in [t + TURN * turn, t + TURN * (turn + 1) - ms(1)] {
                 assert_eq!(due_voters(&campaign, Some(t), at), [NodeId(who)], "turn {turn}");
             }
+        }
+    }
+
+    #[test]
+    fn a_turn_has_time_for_two_round_trips() {
+        for (round_trip, turn) in [(1, 150), (24, 150), (80, 350), (110, 350), (160, 450)] {
+            let (mut campaign, t) = led_by_one();
+            campaign.allow_for(ms(round_trip));
+            assert_eq!(due_voters(&campaign, Some(t), t + ms(turn - 1)), [NodeId(2)]);
+            assert_eq!(due_voters(&campaign, Some(t), t + ms(turn)), [NodeId(3)]);
         }
     }
 

@@ -13,6 +13,7 @@ pub mod endpoint;
 pub mod feed;
 pub mod id;
 pub mod identity;
+mod layout;
 pub mod membership;
 mod metric_help;
 pub mod raft;

@@ -55,6 +55,11 @@ impl MembershipState {
         }
     }
 
+    fn has_caught_up(&self, node: NodeId) -> bool {
+        let matched = self.matched.get(&node).copied().flatten();
+        matched.is_some_and(|matched| matched >= self.last.saturating_sub(CAUGHT_UP_ENTRIES))
+    }
+
     /// A relay knows only the voters, from its feed.
     pub(crate) fn for_relay(view: Arc<View>, voters: BTreeSet<NodeId>) -> MembershipState {
         let (addresses, matched) = (BTreeMap::new(), BTreeMap::new());
@@ -120,20 +125,15 @@ pub fn next_change(members: &MembershipState) -> Option<Change> {
             Some(_) if current.contains(&id) => {}
             Some(_) if current.len() >= VOTERS_MAX => {}
             Some(_) if node.state() != NodeState::Up && leaves.is_none() => {}
-            Some(_) => {
-                let matched = members.matched.get(&id).copied().flatten();
-                let near = members.last.saturating_sub(CAUGHT_UP_ENTRIES);
-                if matched.is_some_and(|matched| matched >= near) {
-                    return Some(Change::Promote(id));
-                }
-            }
+            Some(_) if members.has_caught_up(id) => return Some(Change::Promote(id)),
+            Some(_) => {}
         }
     }
     leaves.map(Change::Remove)
 }
 
-/// The voter to transfer leadership to: one that is up, with the longest log. If this node was
-/// removed it cannot stay, so a draining voter is accepted too.
+/// The voter to transfer leadership to: one that is up, in the preferred region, with the longest log.
+/// If this node was removed it cannot stay, so a draining voter is accepted too.
 pub fn successor(members: &MembershipState, me: NodeId) -> Option<NodeId> {
     let voters = members.voters.last()?;
     let best = |wanted: NodeState| {
@@ -141,10 +141,22 @@ pub fn successor(members: &MembershipState, me: NodeId) -> Option<NodeId> {
             let state = members.view.node(**node).map(|node| node.state());
             **node != me && state == Some(wanted)
         });
-        fit.max_by_key(|node| members.matched.get(node).copied().flatten()).copied()
+        let merit = |node: &&NodeId| {
+            let is_preferred =
+                members.view.is_in_leader_region(**node) && members.has_caught_up(**node);
+            (is_preferred, members.matched.get(node).copied().flatten())
+        };
+        fit.max_by_key(merit).copied()
     };
     let leaving = || members.view.is_removed(me).then(|| best(NodeState::Draining)).flatten();
     best(NodeState::Up).or_else(leaving)
+}
+
+/// The successor of a leader that stands outside the preferred region, if that is inside.
+pub(crate) fn preferred_successor(members: &MembershipState, me: NodeId) -> Option<NodeId> {
+    let view = &members.view;
+    let is_better = |node: &NodeId| view.is_in_leader_region(*node) && members.has_caught_up(*node);
+    successor(members, me).filter(is_better).filter(|_| !view.is_in_leader_region(me))
 }
 
 #[cfg(test)]
@@ -230,6 +242,33 @@ mod tests {
         let now = members(&view, &[1, 2, 3], &[]);
         assert_eq!(next_change(&now), Some(Change::Remove(NodeId(1))));
         assert_eq!(successor(&now, NodeId(1)), Some(NodeId(3)));
+    }
+
+    #[test]
+    fn leadership_goes_to_the_preferred_region_once_a_voter_there_is_up_and_has_caught_up() {
+        let in_eu = |id| {
+            let region = Region::parse("eu").unwrap();
+            Command::PutNode(NodeInfo { region, ..info(id, Role::Origin) })
+        };
+        let glob = format!(":{}", crate::layout::LEADER_REGION);
+        let prefer = Command::PutPolicy { glob, policy: "eu".into(), expects: None };
+        let set = |id, state| Command::SetNodeState { id, incarnation: Incarnation(1), state };
+        let chosen = |more: &[Command], leader, matched_in_eu| {
+            let view = view(&[&[put(1), put(2), in_eu(3), in_eu(4)], more].concat());
+            let mut now = members(&view, &[1, 2, 3, 4], &[]);
+            let matched = [(1, 1_000), (2, 1_000), (3, matched_in_eu), (4, 0)];
+            now.matched = matched.map(|(id, index)| (NodeId(id), Some(index))).into();
+            let me = NodeId(leader);
+            (preferred_successor(&now, me).map(|it| it.0), successor(&now, me).unwrap().0)
+        };
+        let preferring = std::slice::from_ref(&prefer);
+        assert_eq!(chosen(&[], 1, 990), (None, 2));
+        assert_eq!(chosen(preferring, 1, 990), (Some(3), 3));
+        assert_eq!(chosen(preferring, 1, 500), (None, 2));
+        assert_eq!(chosen(preferring, 4, 990), (None, 3));
+        for state in [NodeState::Down, NodeState::Draining] {
+            assert_eq!(chosen(&[prefer.clone(), set(NodeId(3), state)], 1, 990), (None, 2));
+        }
     }
 
     #[test]

@@ -16,6 +16,7 @@ mod proptests;
 mod shards;
 mod snapshot;
 mod streams;
+mod succession;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -179,18 +180,6 @@ impl State {
             }
         }
         Ok(())
-    }
-}
-
-impl Directory {
-    /// What a cluster that succeeds this one starts with: its configuration, no node and no stream,
-    /// and ids and numbers above all that this one has granted.
-    pub(crate) fn legacy(&self) -> Self {
-        let mut floor = self.floor;
-        self.streams.iter().for_each(|(_, record)| floor.raise_over(record));
-        let next_node = self.joining.next_node;
-        let joining = Joining { next_node, removed_below: NodeId(next_node), ..Joining::default() };
-        Self { joining: Arc::new(joining), floor, config: self.config.clone(), ..Self::default() }
     }
 }
 

@@ -35,8 +35,8 @@ describe 'long storm' '--seconds=1800 --keep' '35 min' \
   'Bids while disks fill, files are damaged and origins are replaced.'
 run_long_storm() { rust_tests storm 'test(every_receipt_outlasts)'; }
 
-describe 'long regions' '[FILTER…] --seconds=300 --count=1 --strict --keep' '15 min' \
-  'Nine nodes in three regions: equal bytes everywhere, partitions, rolling restarts and a lossy long link.'
+describe 'long regions' '[FILTER…] --seconds=300 --count=1 --strict --keep' '17 min' \
+  'Nodes in three regions: equal bytes everywhere, partitions, a lost region, rolling restarts and a lossy long link.'
 run_long_regions() { rust_tests regions 'binary(nodes) & test(/^regions::/) - test(/^regions::(gateway|chaos)::/)'; }
 
 describe 'long gateway' '--count=20 --strict --keep' '10 min' 'The same nine nodes, while a gateway is killed.'

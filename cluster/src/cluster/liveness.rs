@@ -189,7 +189,8 @@ fn report_suspects(cluster: &Arc<Inner>, monitor: &mut Monitor, now: Instant) {
         }
         let (cluster, suspects) = (cluster.clone(), suspects.clone());
         tokio::spawn(async move {
-            cluster.request(node, &Request::Suspect(suspects), REPORT_TIMEOUT).await;
+            let within = REPORT_TIMEOUT + link.round_trip();
+            cluster.request(node, &Request::Suspect(suspects), within).await;
         });
     }
 }
@@ -209,7 +210,7 @@ async fn campaign(cluster: &Inner, monitor: &mut Monitor, now: Instant) {
     if vote.leads && vote.node == me {
         return;
     }
-    let (free_from, alive) = {
+    let (free_from, mut alive) = {
         // Before the lock: `leadership` takes it while it borrows Raft's metrics.
         let voters = cluster.voters();
         let detector = cluster.detector.lock();
@@ -219,6 +220,9 @@ async fn campaign(cluster: &Inner, monitor: &mut Monitor, now: Instant) {
         let alive: Vec<NodeId> = voters.into_iter().filter(is_alive).collect();
         (heard.map(|heard| heard + cluster.lease()), alive)
     };
+    let view = cluster.view();
+    alive.sort_by_key(|node| !view.is_in_leader_region(*node));
+    monitor.campaign.allow_for(cluster.longest_round_trip());
     let due = alive.contains(&me) && monitor.campaign.is_due(me, free_from, &alive, now);
     if due && raft.trigger().elect(true).await.is_err() {
         tracing::debug!("raft has stopped");

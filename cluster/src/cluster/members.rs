@@ -1,11 +1,12 @@
 //! Applies the changes that `membership` decides while this node leads, and transfers leadership
-//! when it drains or its disk is full.
+//! when it drains, its disk is full, or another region is preferred.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver as _;
+use tokio::time::Instant;
 
 use super::liveness::until_not_alone;
 use super::{Inner, Mode};
@@ -13,7 +14,7 @@ use crate::command::NodeState;
 use crate::control::messages::{Request, Response};
 use crate::endpoint::Alpn;
 use crate::id::NodeId;
-use crate::membership::{Change, MembershipState, next_change, successor};
+use crate::membership::{Change, MembershipState, next_change, preferred_successor, successor};
 use crate::view::View;
 
 /// Nothing signals that a learner has caught up, so it is polled.
@@ -24,10 +25,14 @@ const POLL_INTERVAL_MIN: Duration = Duration::from_millis(20);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum wait for a leadership transfer, or a learner's answer.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a voter of the preferred region must be fit to lead before it does. Each handover holds
+/// bids up, so a region that comes and goes must not get one each time.
+const PREFERRED_AFTER: Duration = Duration::from_secs(5);
 
 /// Reconciles Raft's membership with the directory until the node stops.
 pub(super) async fn run(cluster: Arc<Inner>) {
     let mut view = cluster.changes.clone();
+    let mut misplaced_since = None;
     loop {
         until_not_alone(&cluster).await;
         tokio::time::sleep(POLL_INTERVAL_MIN).await;
@@ -36,6 +41,7 @@ pub(super) async fn run(cluster: Arc<Inner>) {
             changed = view.changed() => if changed.is_err() { return },
         }
         if cluster.leader() != Some(cluster.identity.node()) {
+            misplaced_since = None;
             continue;
         }
         let seen = cluster.view();
@@ -46,12 +52,29 @@ pub(super) async fn run(cluster: Arc<Inner>) {
         if must_hand_over && cluster.transfer_leadership().await {
             continue;
         }
+        move_to_preferred_region(&cluster, &mut misplaced_since).await;
         let Some(change) = next_safe_change(&cluster, seen).await else { continue };
         match tokio::time::timeout(CHANGE_TIMEOUT, apply(&cluster, &change)).await {
             Ok(Ok(())) => tracing::info!(?change, "membership changed"),
             Ok(Err(error)) => tracing::debug!(?change, error, "membership not changed"),
             Err(_) => tracing::warn!(?change, "membership change timed out"),
         }
+    }
+}
+
+/// Hands leadership over once a better leader has been at hand for long enough.
+async fn move_to_preferred_region(cluster: &Inner, misplaced_since: &mut Option<Instant>) {
+    let members = cluster.membership(cluster.view());
+    let Some(better) = preferred_successor(&members, cluster.identity.node()) else {
+        *misplaced_since = None;
+        return;
+    };
+    if misplaced_since.get_or_insert_with(Instant::now).elapsed() < PREFERRED_AFTER {
+        return;
+    }
+    *misplaced_since = None;
+    if is_complete(cluster, better).await {
+        cluster.hand_over_to(better).await;
     }
 }
 
@@ -68,10 +91,10 @@ async fn next_safe_change(cluster: &Inner, view: Arc<View>) -> Option<Change> {
     }
 }
 
-async fn is_complete(cluster: &Inner, learner: NodeId) -> bool {
-    let link = cluster.links.get(Alpn::Control, learner).and_then(|link| link.live());
+async fn is_complete(cluster: &Inner, origin: NodeId) -> bool {
+    let link = cluster.links.get(Alpn::Control, origin).and_then(|link| link.live());
     let cannot_tell = link.is_some_and(|live| live.hello.protocol.1 < Request::MayVote.since());
-    let asked = cluster.request(learner, &Request::MayVote, TRANSFER_TIMEOUT);
+    let asked = cluster.request(origin, &Request::MayVote, TRANSFER_TIMEOUT);
     cannot_tell || matches!(Box::pin(asked).await, Response::Done)
 }
 
@@ -88,9 +111,10 @@ async fn apply(cluster: &Inner, change: &Change) -> Result<(), String> {
 
 impl Inner {
     /// Whether this node has applied its own registration, and with it any snapshot, and its
-    /// application has the rest.
+    /// application has the rest. With a full disk it could not store a vote.
     pub(super) fn may_vote(&self) -> bool {
         self.view().node(self.identity.node()).is_some()
+            && !self.disk_space.is_full()
             && self.application.as_ref().is_none_or(|application| application.is_complete())
     }
 
@@ -118,12 +142,16 @@ impl Inner {
             return true;
         }
         let Some(to) = successor(&self.membership(self.view()), me) else { return false };
-        let Some(raft) = self.raft() else { return false };
+        self.hand_over_to(to).await;
+        true
+    }
+
+    async fn hand_over_to(&self, to: NodeId) {
+        let (Some(raft), me) = (self.raft(), self.identity.node()) else { return };
         tracing::info!(to = to.0, "handing leadership over");
         if raft.trigger().transfer_leader(to).await.is_ok() {
             let wait = raft.wait(Some(TRANSFER_TIMEOUT));
             let _ = wait.metrics(|metrics| metrics.current_leader != Some(me), "handed over").await;
         }
-        true
     }
 }

@@ -394,6 +394,7 @@ async fn start(inner: &Arc<Inner>, queues: Option<InboundQueues>) {
     spawn(inner, reserve::run(inner.clone()));
     if inner.raft().is_some() {
         spawn(inner, members::run(inner.clone()));
+        spawn(inner, super::recall::run(inner.clone()));
         spawn(inner, versions::enforce(inner.clone()));
         spawn(inner, super::reachable::watch(inner.clone(), incarnation));
     }

@@ -22,6 +22,8 @@ use crate::transport::wire::CONTROL_MAX;
 const RETRY_INTERVAL: Duration = Duration::from_millis(10);
 /// Timeout of one attempt, so that a dead leader does not use up the proposal's deadline.
 const ASK_TIMEOUT: Duration = Duration::from_millis(500);
+/// Added to that: to the leader, its append that is under way, and the one with this command.
+const ASK_ROUND_TRIPS: u32 = 3;
 
 /// Interval between a relay's attempts.
 const RELAY_RETRY_INTERVAL: Duration = Duration::from_millis(50);
@@ -143,13 +145,10 @@ impl Inner {
                 let locally = self.locally(request.clone());
                 tokio::time::timeout(left, locally).await.unwrap_or(Response::NoQuorum)
             } else {
+                let within = left.min(ASK_TIMEOUT + self.longest_round_trip() * ASK_ROUND_TRIPS);
                 match self.candidate(hint.take(), leader, turn) {
-                    Some(node) if raft_failed => {
-                        self.request(node, request, left.min(ASK_TIMEOUT)).await
-                    }
-                    Some(node) => {
-                        self.request_while_leader(node, request, left.min(ASK_TIMEOUT)).await
-                    }
+                    Some(node) if raft_failed => self.request(node, request, within).await,
+                    Some(node) => self.request_while_leader(node, request, within).await,
                     None => Response::NotLeader { leader: None },
                 }
             };

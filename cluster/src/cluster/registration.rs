@@ -36,7 +36,10 @@ impl Admit for Admission {
     fn admit(&self, subject: &Subject, alpn: Alpn) -> Result<(), Refusal> {
         // A removed node still has to vote on its own removal.
         let votes = alpn == Alpn::Raft && self.voters.lock().contains(&subject.node);
-        if self.view.borrow().is_removed(subject.node) && !votes {
+        let view = self.view.borrow();
+        if view.is_removed(subject.node) && !votes
+            || view.is_former_origin(subject.node, subject.role)
+        {
             return Err(Refusal::RemovedNode);
         }
         match (alpn, subject.role, self.role) {

@@ -96,7 +96,8 @@ fn report(cluster: &Arc<Inner>, feeds: &Feeds, leader: Option<NodeId>, now: Inst
     }
     let cluster = cluster.clone();
     tokio::spawn(async move {
-        cluster.request(leader, &Request::ActiveRelays(present), REPORT_TIMEOUT).await;
+        let within = REPORT_TIMEOUT + cluster.longest_round_trip();
+        cluster.request(leader, &Request::ActiveRelays(present), within).await;
     });
 }
 

@@ -4,6 +4,7 @@ mod growth;
 mod hostile;
 mod keeping;
 mod life;
+mod regions;
 mod relays;
 
 use std::path::PathBuf;

@@ -13,6 +13,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 use super::Inner;
+use crate::command::Role;
 use crate::control::messages::{Request, Response};
 use crate::endpoint::{Alpn, ConnectError};
 use crate::feed::candidates::{self, Failures};
@@ -20,7 +21,7 @@ use crate::feed::follower::Follower;
 use crate::feed::wire::{FeedStart, Leadership, Message, Position};
 use crate::feed::{MESSAGE_MAX, SINCE_PROTOCOL};
 use crate::id::NodeId;
-use crate::identity::{Peer, Refusal};
+use crate::identity::{Peer, Refusal, peer_of};
 use crate::state::State;
 use crate::store::relay_cache::CacheWriter;
 use crate::transport::hello::frames;
@@ -411,6 +412,8 @@ enum FindError {
     Leaderless,
     #[error("runs {0}, which feeds no relays: upgrade the origins first")]
     TooOld(String),
+    #[error("was replaced by a restore: stop it for good")]
+    Former,
     #[error("sent an unexpected first message")]
     Unexpected,
 }
@@ -452,17 +455,29 @@ async fn find(cluster: Arc<Inner>, search: Search) -> Option<Opened> {
 
 fn order(cluster: &Inner, upstream: &Upstream, search: &Search) -> Vec<Peer> {
     let view = cluster.view();
+    let callers = calling_origins(cluster);
     let failures = upstream.failures();
     let context = candidates::Context {
         me: cluster.identity.node(),
         region: &cluster.options.region,
         view: &view,
         peers: cluster.identity.peers(),
+        callers: &callers,
         seed: cluster.links.seed(),
         failures: &failures,
         current: search.current,
     };
     candidates::candidates(&context, Instant::now())
+}
+
+/// The origins that have connected to this relay. A node connects from its listen address.
+fn calling_origins(cluster: &Inner) -> Vec<Peer> {
+    let inbound = cluster.registry().map(|registry| registry.inbound()).unwrap_or_default();
+    let origin = |(node, _, connection): (NodeId, _, quinn::Connection)| {
+        let is_origin = peer_of(&connection)?.role == Role::Origin;
+        is_origin.then(|| Peer { node, address: connection.remote_address().to_string() })
+    };
+    inbound.into_iter().filter_map(origin).collect()
 }
 
 async fn attempt(
@@ -479,6 +494,9 @@ async fn open(cluster: &Inner, peer: &Peer, search: Search) -> Result<Opened, Fi
     let expected = Some(peer.node).filter(|node| *node != candidates::ANY_NODE);
     let connection = endpoint.connect(&peer.address, Alpn::Control, expected).await?;
     let hello = registry.send_hello(&connection, &peer.address).await?;
+    if cluster.view().is_former_origin(hello.node, Role::Origin) {
+        return Err(FindError::Former);
+    }
     if hello.protocol.1 < SINCE_PROTOCOL {
         return Err(FindError::TooOld(hello.program.escape_default().to_string()));
     }

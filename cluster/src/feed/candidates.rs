@@ -42,6 +42,8 @@ pub(crate) struct Context<'a> {
     pub(crate) view: &'a View,
     /// The origins that it received when it joined.
     pub(crate) peers: &'a [Peer],
+    /// Origins that have connected to it. After a restore it knows no other.
+    pub(crate) callers: &'a [Peer],
     /// The seed address, for when all origins have moved.
     pub(crate) seed: Option<&'a str>,
     pub(crate) failures: &'a Failures,
@@ -63,12 +65,16 @@ pub(crate) fn candidates(context: &Context<'_>, now: Instant) -> Vec<Peer> {
         let peer = Peer { node: node.info.id, address: node.info.address.clone() };
         (rank, remote, peer)
     });
-    let initial = context.peers.iter().filter(|peer| {
+    let is_unknown = |peer: &&Peer| {
         context.view.node(peer.node).is_none() && !context.view.is_removed(peer.node)
-    });
-    let initial = initial.map(|peer| (2, true, peer.clone()));
-    let mut all: Vec<_> = known.chain(initial).collect();
-    let seed = context.seed.filter(|at| all.iter().all(|(_, _, peer)| peer.address != *at));
+    };
+    let initial = context.peers.iter().filter(is_unknown).map(|peer| (2, true, peer.clone()));
+    let callers = context.callers.iter().filter(is_unknown).map(|peer| (0, false, peer.clone()));
+    let mut all: Vec<_> = known.chain(initial).chain(callers).collect();
+    // Another origin may have the address of one that has failed.
+    let is_expected_at =
+        |at: &str, peer: &Peer| peer.address == at && !context.failures.has(peer.node, now);
+    let seed = context.seed.filter(|at| !all.iter().any(|(_, _, peer)| is_expected_at(at, peer)));
     all.extend(seed.map(|at| (3, true, Peer { node: ANY_NODE, address: at.to_owned() })));
     all.retain(|(_, _, peer)| !peer.address.is_empty() && Some(peer.node) != context.current);
     all.sort_by_key(|(rank, remote, peer)| {
@@ -127,6 +133,7 @@ mod tests {
             region: &Region::parse("eu").unwrap(),
             view,
             peers: &[],
+            callers: &[],
             seed: None,
             failures,
             current: current.map(NodeId),
@@ -166,6 +173,7 @@ mod tests {
             region: &region,
             view: &view,
             peers: &peers,
+            callers: &[],
             seed: None,
             failures: &failures,
             current: None,
@@ -175,6 +183,16 @@ mod tests {
         let any_node = Peer { node: ANY_NODE, address: "10.1.0.1:4443".into() };
         assert_eq!(moved("10.1.0.1:4443"), [peers[0].clone(), any_node]);
         assert_eq!(moved(&peers[0].address), [peers[0].clone()], "no duplicate address");
+
+        let mut failed = Failures::default();
+        failed.note(peers[0].node, Instant::now());
+        let replaced = Context { seed: Some(&peers[0].address), failures: &failed, ..context };
+        let at_its_address = Peer { node: ANY_NODE, ..peers[0].clone() };
+        assert_eq!(candidates(&replaced, Instant::now()), [at_its_address, peers[0].clone()]);
+
+        let callers = [Peer { node: NodeId(10_001), address: "10.2.0.1:4443".into() }];
+        let called = candidates(&Context { callers: &callers, ..context }, Instant::now());
+        assert_eq!(called, [callers[0].clone(), peers[0].clone()]);
     }
 
     #[test]

@@ -125,14 +125,14 @@ impl Identity {
         Identity::first(data, &authority, subject, now)
     }
 
-    /// Like [`Self::init`], with the CA key of an earlier cluster and an id that was free there.
+    /// Like [`Self::init`], with the CA key of an earlier cluster and an id that was free there. With
+    /// that cluster's id too, each accepts the other's certificates.
     pub(crate) fn succeed(
         data: &Path,
         key_pem: &str,
-        node: NodeId,
+        (cluster, node): (ClusterId, NodeId),
         now: SystemTime,
     ) -> Result<Identity, IdentityError> {
-        let cluster = ClusterId::random()?;
         let authority = Authority::succeed(cluster, key_pem, now)?;
         Identity::first(data, &authority, Subject { cluster, node, role: Role::Origin }, now)
     }

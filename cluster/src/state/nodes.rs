@@ -70,6 +70,15 @@ impl Joining {
     pub(crate) fn is_removed(&self, id: NodeId) -> bool {
         id < self.removed_below || self.removed.contains(&id)
     }
+
+    pub(super) fn remove(&mut self, id: NodeId) {
+        self.removed.insert(id);
+        if self.removed.len() > REMOVED_MAX
+            && let Some(lowest) = self.removed.pop_first()
+        {
+            self.removed_below = self.removed_below.max(NodeId(lowest.0 + 1));
+        }
+    }
 }
 
 impl State {
@@ -159,13 +168,7 @@ impl State {
         }
         self.end_streams_of(index, id, None);
         Arc::make_mut(&mut self.directory.nodes).remove(&id);
-        let joining = Arc::make_mut(&mut self.directory.joining);
-        joining.removed.insert(id);
-        if joining.removed.len() > REMOVED_MAX
-            && let Some(lowest) = joining.removed.pop_first()
-        {
-            joining.removed_below = joining.removed_below.max(NodeId(lowest.0 + 1));
-        }
+        Arc::make_mut(&mut self.directory.joining).remove(id);
         Ok(Answer::Done)
     }
 

@@ -107,6 +107,11 @@ impl Link {
         self.live.borrow().clone().filter(|live| live.connection.close_reason().is_none())
     }
 
+    /// The measured round trip; zero while the link is down.
+    pub(crate) fn round_trip(&self) -> Duration {
+        self.live().map(|live| live.connection.rtt()).unwrap_or_default()
+    }
+
     /// Why the link is down.
     pub(crate) fn error(&self) -> String {
         self.error.lock().clone()

@@ -32,6 +32,9 @@ const SNAPSHOT_PRIORITY: i32 = -10;
 /// sometimes takes longer, and resending would not help. Heartbeats use a separate client.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// One for a request and its answer, and one to repeat a lost packet.
+const ROUND_TRIPS_ALLOWED: u32 = 2;
+
 /// A snapshot of any size is sent in pieces, each of which must leave within the timeout.
 const PIECE_BYTES: usize = 1024 * 1024;
 const PIECE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -66,12 +69,14 @@ impl RaftNetworkFactory<TypeConfig> for RaftNetwork {
 }
 
 impl RaftPeer {
+    /// `within` is for the peer's work, as openraft knows no distances.
     async fn request(
         &self,
         request: &RaftRequest,
         priority: i32,
         within: Duration,
     ) -> Result<RaftResponse, RPCError<TypeConfig>> {
+        let within = within + self.link.round_trip() * ROUND_TRIPS_ALLOWED;
         rpc_result(self.link.request(request, priority, RAFT_MAX, within).await)
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! backup.json    format, cluster and time
-//! cluster        the CA's key, the shared values, the next node id and segment number
+//! cluster        the CA's key, the shared values, the next node id and segment number, the relays
 //! rooms          the rooms' state
 //! logs/N-ROOM    each room's log up to that state, in the order of the rooms' names
 //! end.json       the SHA-256 of `cluster` and `rooms`; which logs are not whole, and why

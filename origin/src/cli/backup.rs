@@ -194,7 +194,12 @@ impl Read for Download {
 }
 
 /// Makes `data` the folder of a new cluster's first node. If that fails, it stays empty.
-pub(super) fn restore(file: &Path, passphrase: Option<&Path>, data: &Path) -> anyhow::Result<()> {
+pub(super) fn restore(
+    file: &Path,
+    passphrase: Option<&Path>,
+    data: &Path,
+    keep_relays: bool,
+) -> anyhow::Result<()> {
     let is_used = Folder::exists(data) || data.join(ROOMS).exists();
     ensure!(!is_used, "{} has a node's data: restore into an empty folder", data.display());
     let archive = open(file, passphrase)?;
@@ -202,7 +207,7 @@ pub(super) fn restore(file: &Path, passphrase: Option<&Path>, data: &Path) -> an
     let remove_draft = || if draft.exists() { fs::remove_dir_all(&draft) } else { Ok(()) };
     let prepared = remove_draft().and_then(|()| fs::create_dir_all(&draft));
     prepared.with_context(|| format!("cannot write to {}", data.display()))?;
-    let restored = restore_from(archive, &draft, data);
+    let restored = restore_from(archive, &draft, data, keep_relays);
     remove_draft().with_context(|| format!("cannot remove {}", draft.display()))?;
     let (contents, suspended) =
         restored.with_context(|| format!("cannot restore {}", file.display()))?;
@@ -220,8 +225,9 @@ pub(super) fn restore(file: &Path, passphrase: Option<&Path>, data: &Path) -> an
             "WARNING: lots that were open lack the bids after the backup. Open lots: {open}"
         ));
     }
+    let relays = if keep_relays { ", which the old one's relays will follow" } else { "" };
     print(&format!(
-        "{0} has {1}\nIt is the first origin of a new cluster. Start it with the earlier configuration: \
+        "{0} has {1}\nIt is the first origin of a new cluster{relays}. Start it with the earlier configuration: \
          headwater serve --data {0} -c FILE\n",
         data.display(),
         describe(&contents)
@@ -251,13 +257,19 @@ fn restore_from(
     archive: impl Read,
     draft: &Path,
     data: &Path,
+    keep_relays: bool,
 ) -> anyhow::Result<(Contents, Vec<(String, String)>)> {
     let contents = backup::read(archive, Some(&draft.join(ROOMS)))?;
     let now = Clock::start().now();
     let (rooms, suspended) = contents.rooms.resume(u64::try_from(now.micros() / 1_000)?);
     let first_group = first_group_for_unknown(now);
-    let cluster = contents.heritage.restore(draft, &rooms, first_group, SystemTime::now());
-    runtime()?.block_on(Box::pin(cluster))?;
+    let (heritage, now) = (&contents.heritage, SystemTime::now());
+    runtime()?.block_on(Box::pin(async {
+        match keep_relays {
+            true => heritage.restore_with_relays(draft, &rooms, first_group, now).await,
+            false => heritage.restore(draft, &rooms, first_group, now).await,
+        }
+    }))?;
     // The cluster's files go last: with them the folder counts as a node's.
     if draft.join(ROOMS).exists() {
         fs::rename(draft.join(ROOMS), data.join(ROOMS))?;

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
-use headwater_cluster::cluster::{NO_QUORUM, recover_force};
+use headwater_cluster::cluster::recover_force;
 use headwater_cluster::id::{NameError, NodeName};
 use headwater_cluster::identity::{Folder, Identity};
 use headwater_live::clock::Clock;
@@ -19,7 +19,7 @@ use http::Method;
 use serde_json::Value as Json;
 
 use super::client::{call, list, send};
-use super::table::align;
+use super::cluster_status::description;
 use super::{FindArgs, backup, print, print_error, print_json, tree};
 use crate::config::{Config, Input, NodeRole, Value as _};
 
@@ -60,14 +60,10 @@ pub(super) enum ClusterCommand {
         #[command(flatten)]
         find: FindArgs,
     },
-    /// Change the distribution tree options of the whole cluster
+    /// Change the distribution tree, or the leader's region, for the whole cluster
     Set {
-        /// Nodes per region that pull a stream from its owner's region
-        #[arg(long, value_name = "NUMBER", required_unless_present = "max_children")]
-        gateways: Option<u32>,
-        /// Maximum nodes that pull a stream from one node
-        #[arg(long, value_name = "NUMBER")]
-        max_children: Option<u32>,
+        #[command(flatten)]
+        options: SetArgs,
         #[command(flatten)]
         find: FindArgs,
     },
@@ -110,6 +106,9 @@ pub(super) enum ClusterCommand {
         /// The file with the passphrase of an encrypted backup
         #[arg(long, value_name = "FILE")]
         passphrase_file: Option<PathBuf>,
+        /// Let the old cluster's relays follow the new one, without joining again
+        #[arg(long)]
+        keep_relays: bool,
         #[command(flatten)]
         folder: FolderArgs,
     },
@@ -121,6 +120,23 @@ pub(super) enum ClusterCommand {
         #[command(flatten)]
         folder: FolderArgs,
     },
+}
+
+#[derive(Args, Debug)]
+#[group(required = true, multiple = true)]
+pub(super) struct SetArgs {
+    /// Nodes per region that pull a stream from its owner's region
+    #[arg(long, value_name = "NUMBER")]
+    gateways: Option<u32>,
+    /// Maximum nodes that pull a stream from one node
+    #[arg(long, value_name = "NUMBER")]
+    max_children: Option<u32>,
+    /// Keep the leader in this region, whenever an origin there can lead
+    #[arg(long, value_name = "NAME")]
+    leader_region: Option<String>,
+    /// Let the leader stay in any region
+    #[arg(long, conflicts_with = "leader_region")]
+    no_leader_region: bool,
 }
 
 /// Selects a data folder.
@@ -165,21 +181,14 @@ pub(super) fn run(command: ClusterCommand) -> anyhow::Result<()> {
         ClusterCommand::JoinToken { expires, role, find } => join_token(&find, expires, role),
         ClusterCommand::Status { json, find } => status(&find, json),
         ClusterCommand::Explain { stream, json, find } => explain(&find, &stream, json),
-        ClusterCommand::Set { gateways, max_children, find } => {
-            let numbers = [("gateways", gateways), ("max_children", max_children)];
-            let given = numbers.iter().filter_map(|(key, number)| Some((*key, (*number)?)));
-            let body: HashMap<&str, u32> = given.collect();
-            let body = serde_json::to_value(body)?;
-            send(&find, Method::PUT, "/api/v1/cluster/tree", Some(&body))?;
-            print("tree options changed: all nodes are replanning\n")
-        }
+        ClusterCommand::Set { options, find } => set(&find, &options),
         ClusterCommand::Drain { node, end, find } => drain(&find, &node, end),
         ClusterCommand::Remove { node, force, find } => remove(&find, &node, force),
         ClusterCommand::Backup { file, passphrase_file, find } => {
             backup::save(&find, &file, passphrase_file.as_deref())
         }
-        ClusterCommand::Restore { file, passphrase_file, folder } => {
-            backup::restore(&file, passphrase_file.as_deref(), &folder.data()?)
+        ClusterCommand::Restore { file, passphrase_file, keep_relays, folder } => {
+            backup::restore(&file, passphrase_file.as_deref(), &folder.data()?, keep_relays)
         }
         ClusterCommand::Recover { force, folder } => recover(&folder, force),
     }
@@ -222,6 +231,28 @@ fn join_token(find: &FindArgs, expires: Duration, role: NodeRole) -> anyhow::Res
 fn status(find: &FindArgs, json: bool) -> anyhow::Result<()> {
     let answer = call(find, Method::GET, "/api/v1/cluster")?;
     if json { print_json(&answer) } else { print(&description(&answer)) }
+}
+
+fn set(find: &FindArgs, options: &SetArgs) -> anyhow::Result<()> {
+    const LEADER_REGION: &str = "/api/v1/cluster/leader-region";
+    if let Some(region) = &options.leader_region {
+        send(find, Method::PUT, LEADER_REGION, Some(&serde_json::json!({ "region": region })))?;
+        print(&format!(
+            "the leader moves to {region} within seconds, and returns there after a failure\n"
+        ))?;
+    }
+    if options.no_leader_region {
+        call(find, Method::DELETE, LEADER_REGION)?;
+        print("the leader stays in any region\n")?;
+    }
+    let numbers = [("gateways", options.gateways), ("max_children", options.max_children)];
+    let given = numbers.iter().filter_map(|(key, number)| Some((*key, (*number)?)));
+    let body: HashMap<&str, u32> = given.collect();
+    if body.is_empty() {
+        return Ok(());
+    }
+    send(find, Method::PUT, "/api/v1/cluster/tree", Some(&serde_json::to_value(body)?))?;
+    print("tree options changed: all nodes are replanning\n")
 }
 
 fn drain(find: &FindArgs, node: &str, end: bool) -> anyhow::Result<()> {
@@ -299,162 +330,9 @@ fn recover(folder: &FolderArgs, force: bool) -> anyhow::Result<()> {
     ))
 }
 
-/// The fields of a node that `cluster status` shows.
-const NODE_COLUMNS: [&str; 10] =
-    ["id", "name", "role", "region", "state", "leader", "voter", "lag", "streams", "address"];
-
-fn description(answer: &Json) -> String {
-    let text = |value: &Json, key: &str| match value.get(key) {
-        Some(Json::String(text)) if !text.is_empty() => text.clone(),
-        Some(Json::Number(number)) => number.to_string(),
-        _ => "-".to_owned(),
-    };
-    let is = |value: &Json, key: &str| value.get(key).and_then(Json::as_bool) == Some(true);
-    let nodes = list(answer, "nodes");
-    let leader = nodes.iter().find(|node| is(node, "leader"));
-    let leader = match leader {
-        Some(node) => format!("led by {} ({})", text(node, "name"), text(node, "id")),
-        None => "WITHOUT A LEADER".to_owned(),
-    };
-    let mut out = format!(
-        "cluster {}, term {}, {leader}; seen from node {}\n",
-        text(answer, "cluster"),
-        text(answer, "term"),
-        text(answer, "this")
-    );
-    let cell =
-        |node: &Json, key: &str| if is(node, key) { "yes".to_owned() } else { text(node, key) };
-    let heading = |key: &str| if key == "voter" { "VOTES".to_owned() } else { key.to_uppercase() };
-    let mut rows = vec![NODE_COLUMNS.map(heading)];
-    rows.extend(nodes.iter().map(|node| NODE_COLUMNS.map(|key| cell(node, key))));
-    out += &align(&rows);
-    match answer.get("fault").and_then(Json::as_str) {
-        // A faulty node cannot tell whether the others have a quorum.
-        Some(fault) => out += &format!("FAULT of this node: {fault}\n"),
-        None if !is(answer, "quorum") && !list(answer, "room_faults").is_empty() => {
-            out += "NO QUORUM: too many origins are down or have a fault. Mend the faults below \
-                    first; live streams continue, new publishers and bids are refused\n";
-        }
-        None if !is(answer, "quorum") => {
-            out += &format!(
-                "NO QUORUM: {NO_QUORUM}; live streams continue, new publishers are refused\n"
-            );
-        }
-        None => {}
-    }
-    let name_of = |id: &Json| {
-        let node = nodes.iter().find(|node| node["id"] == *id);
-        node.map_or_else(|| format!("node {id}"), |node| format!("{} ({id})", text(node, "name")))
-    };
-    for fault in list(answer, "room_faults") {
-        out += &format!("FAULT of {}: {}\n", name_of(&fault["node"]), text(fault, "fault"));
-    }
-    for problem in list(answer, "tls_problems").iter().filter_map(Json::as_str) {
-        out += &format!("FAULT of this node: {problem}\n");
-    }
-    for clock in list(answer, "wrong_clocks") {
-        out += &describe_clock(&name_of(&clock["node"]), clock);
-    }
-    for origin in list(answer, "older_origins") {
-        out += &format!(
-            "WARNING: {} runs an older version, or has not been heard from. Until it is upgraded or \
-             removed, rooms and sales keep the older version's rules\n",
-            name_of(origin)
-        );
-    }
-    if is(answer, "low_on_space") {
-        out += "WARNING: this node's disk is nearly full, and the node may not start again. Free \
-                some space\n";
-    }
-    if let Some(warning) = answer.get("warning").and_then(Json::as_str) {
-        out += &format!("WARNING: {warning}\n");
-    }
-    for node in nodes.iter().filter(|node| !is(node, "connected")) {
-        let why = text(node, "error");
-        if node.get("id") == answer.get("this") {
-            out += &format!(
-                "no origin feeds this relay, which continues with its last known state: {why}\n"
-            );
-            continue;
-        }
-        out += &format!("no connection to {} ({}): {why}\n", text(node, "name"), text(node, "id"));
-    }
-    out
-}
-
-/// The status's line for an origin whose clock is off.
-fn describe_clock(name: &str, clock: &Json) -> String {
-    let seconds = clock["offset_ms"].as_f64().unwrap_or_default() / 1_000.0;
-    let side = if seconds > 0.0 { "ahead of" } else { "behind" };
-    let distance = format!("{:.1} s {side}", seconds.abs());
-    match clock["outvoted"] == true {
-        true => format!(
-            "FAULT of {name}: its clock is {distance} the cluster's time. Synchronize it by NTP, \
-             then restart the node\n"
-        ),
-        false => format!(
-            "WARNING: the clock of {name} is {distance} the one by which lots close. Too few \
-             origins answer to tell which is right: synchronize all by NTP\n"
-        ),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_status_names_the_leader_and_lists_every_node_and_what_is_wrong() {
-        let node = |id: u64, name: &str, leader: bool| {
-            serde_json::json!({
-                "id": id, "name": name, "role": "origin", "region": "eu", "state": "up",
-                "leader": leader, "voter": true, "address": format!("127.0.0.{id}:4443"),
-                "incarnation": 1, "streams": 3, "lag": if leader { None } else { Some(2) },
-                "connected": id != 2, "error": if id == 2 { Some("silent") } else { None },
-            })
-        };
-        let nodes = [node(1, "a", true), node(2, "a-long-name", false)];
-        let mut answer = serde_json::json!({
-            "cluster": "ab", "this": 1, "leader": 1, "quorum": true, "term": 7, "applied": 9, "fault": null,
-            "nodes": nodes,
-        });
-        let expected = "\
-cluster ab, term 7, led by a (1); seen from node 1
-ID  NAME         ROLE    REGION  STATE  LEADER  VOTES  LAG  STREAMS  ADDRESS
-1   a            origin  eu      up     yes     yes    -    3        127.0.0.1:4443
-2   a-long-name  origin  eu      up     -       yes    2    3        127.0.0.2:4443
-no connection to a-long-name (2): silent
-";
-        assert_eq!(description(&answer), expected);
-        answer["warning"] = "it has no effect".into();
-        answer["quorum"] = false.into();
-        answer["nodes"] = serde_json::json!([]);
-        let text = description(&answer);
-        for line in ["WITHOUT A LEADER", "NO QUORUM", "WARNING: it has no effect"] {
-            assert!(text.contains(line), "{text}");
-        }
-        answer["room_faults"] = serde_json::json!([{ "node": 2, "fault": "no space" }]);
-        let text = description(&answer);
-        assert!(text.contains("FAULT of node 2: no space") && !text.contains("recover"), "{text}");
-        answer["tls_problems"] = serde_json::json!(["it has no certificate"]);
-        assert!(description(&answer).contains("FAULT of this node: it has no certificate\n"));
-        answer["fault"] = "its disk is full".into();
-        let text = description(&answer);
-        assert!(text.contains("FAULT of this node: its disk is full"), "{text}");
-        assert!(!text.contains("NO QUORUM"), "the others may have a quorum: {text}");
-        assert_eq!(description(&Json::Null).lines().count(), 3);
-    }
-
-    #[test]
-    fn a_wrong_clock_is_a_fault_if_it_is_outvoted_and_else_a_warning() {
-        let answer = serde_json::json!({ "wrong_clocks": [
-            { "node": 2, "offset_ms": 600_000, "outvoted": true },
-            { "node": 3, "offset_ms": -1_500, "outvoted": false },
-        ] });
-        let text = description(&answer);
-        assert!(text.contains("FAULT of node 2: its clock is 600.0 s ahead of"), "{text}");
-        assert!(text.contains("WARNING: the clock of node 3 is 1.5 s behind"), "{text}");
-    }
 
     #[test]
     fn a_nodes_number_or_name_is_safe_in_a_path() {

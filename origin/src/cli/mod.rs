@@ -4,6 +4,7 @@
 mod backup;
 mod client;
 mod cluster;
+mod cluster_status;
 #[cfg(test)]
 mod commit;
 mod demo_ports;

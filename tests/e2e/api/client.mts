@@ -170,8 +170,12 @@ async function sale(api: Api) {
 async function cluster(api: Api, { stream, relay }: Scene) {
   assert.ok(ok(await api.GET('/api/v1/cluster/load')).nodes[0]?.version);
   ok(await api.PUT('/api/v1/cluster/tree', { body: { gateways: 3 } }));
-  const { gateways, nodes } = ok(await api.GET('/api/v1/cluster'));
-  assert.deepEqual([gateways, nodes.length], [3, 2]);
+  ok(await api.PUT('/api/v1/cluster/leader-region', { body: { region: 'default' } }));
+  const { gateways, nodes, leader_region: leaderRegion } = ok(await api.GET('/api/v1/cluster'));
+  assert.deepEqual([gateways, nodes.length, leaderRegion], [3, 2, 'default']);
+  const nowhere = await api.PUT('/api/v1/cluster/leader-region', { body: { region: 'moon' } });
+  assert.equal(nowhere.error?.detail, 'region: expected one with an origin: default');
+  ok(await api.DELETE('/api/v1/cluster/leader-region'));
   const tree = { path: { stream }, query: { coming: 'all' } };
   assert.equal(ok(await api.GET('/api/v1/cluster/tree/{stream}', { params: tree })).nodes[1]?.name, relay);
   assert.ok(ok(await api.POST('/api/v1/cluster/join-tokens', { body: { role: 'relay', expires: '1m' } })).address);

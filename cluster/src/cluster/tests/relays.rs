@@ -10,8 +10,8 @@ use crate::feed::ENTRIES_MAX;
 use crate::feed::log::Resume;
 
 /// A relay, and every decrease of its view's index.
-struct Relay {
-    cluster: Cluster,
+pub(super) struct Relay {
+    pub(super) cluster: Cluster,
     folder: TestFolder,
     decreases: Arc<Mutex<Vec<(u64, u64)>>>,
 }
@@ -24,7 +24,7 @@ fn as_relay(folder: &TestFolder) -> ClusterOptions {
 }
 
 impl Relay {
-    async fn join(at: &Cluster) -> Relay {
+    pub(super) async fn join(at: &Cluster) -> Relay {
         let folder = TestFolder::new();
         let token = at.join_token(Role::Origin, Duration::from_secs(60)).await.unwrap();
         let mut options = as_relay(&folder);
@@ -50,24 +50,24 @@ impl Relay {
         Relay { cluster, folder, decreases }
     }
 
-    fn knows(&self, stream: &str) -> bool {
+    pub(super) fn knows(&self, stream: &str) -> bool {
         let name = StreamName::parse(stream).unwrap();
         let view = self.cluster.view().borrow().clone();
         view.stream(&name).and_then(|record| record.owner()).is_some()
     }
 
-    fn fed_by(&self) -> Option<NodeId> {
+    pub(super) fn fed_by(&self) -> Option<NodeId> {
         self.cluster.status().fed_by
     }
 
-    fn is_registered(&self) -> bool {
+    pub(super) fn is_registered(&self) -> bool {
         let view = self.cluster.view();
         let incarnation = self.cluster.incarnation();
         let known = view.borrow().node(self.cluster.node()).map(|node| node.info.incarnation);
         known == Some(incarnation)
     }
 
-    async fn stop(self) -> TestFolder {
+    pub(super) async fn stop(self) -> TestFolder {
         assert!(
             self.decreases.lock().is_empty(),
             "its index decreased: {:?}",

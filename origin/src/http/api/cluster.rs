@@ -86,6 +86,10 @@ struct Status {
     tls_problems: Vec<String>,
     /// Origins whose clocks are more than a second from the cluster's time. A relay lists none.
     wrong_clocks: Vec<WrongClock>,
+    /// The region in which the leader is kept, if one is set.
+    leader_region: Option<String>,
+    /// What is risky about where the origins stand, such as a region that the majority needs.
+    layout_warnings: Vec<String>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -136,6 +140,8 @@ async fn status(site: Arc<Site>, call: Call) -> Result<Json<Status>, Problem> {
         low_on_space: app.cluster.is_low_on_space(),
         wrong_clocks: app.cluster.wrong_clocks(),
         tls_problems: site.tls_problems(),
+        leader_region: view.leader_region().map(str::to_owned),
+        layout_warnings: app.cluster.layout_warnings(),
     }))
 }
 

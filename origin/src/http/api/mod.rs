@@ -5,6 +5,7 @@ mod access;
 mod cluster;
 mod cluster_streams;
 mod kick;
+mod leader_region;
 mod node;
 mod operator_token;
 pub(super) mod page_status;
@@ -37,6 +38,7 @@ pub(super) fn add(site: &Arc<Site>, api: &mut Api) {
         operator_token::add,
         sessions::add,
         cluster::add,
+        leader_region::add,
         cluster_streams::add,
         access::add,
     ] {

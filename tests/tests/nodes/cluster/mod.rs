@@ -25,7 +25,7 @@ mod quorum;
 mod relay;
 mod released;
 mod renditions;
-mod rooms;
+pub(crate) mod rooms;
 mod slow_disk;
 mod small_disk;
 mod tree;

@@ -14,6 +14,7 @@ mod bytes;
 mod chaos;
 mod gateway;
 mod long_haul;
+mod lost_region;
 mod partition;
 mod rolling;
 

@@ -25,7 +25,7 @@ const FILL_RETRY: Duration = Duration::from_millis(10);
 const FILL_RETRY_MAX: Duration = Duration::from_millis(160);
 
 /// Maximum time a new publisher waits for the rest of the previous group. A node that has it
-/// answers within milliseconds.
+/// answers within milliseconds, and the time of its journey is added.
 const TAKEOVER_TIMEOUT: Duration = Duration::from_millis(300);
 /// Maximum time to wait for the cluster after a process pause shorter than [`SHORT_PAUSE`]: without
 /// a quorum no answer arrives, and publishers' frames are blocked meanwhile. After a longer pause
@@ -79,7 +79,8 @@ impl Bridge {
                     "this process was paused: checking whether its streams changed owner"
                 );
                 let short = pulse.silence(self.clock.now()) < SHORT_PAUSE;
-                let timeout = if short { QUORUM_TIMEOUT } else { Duration::MAX };
+                let timeout =
+                    if short { self.allowing_for_distance(QUORUM_TIMEOUT) } else { Duration::MAX };
                 match tokio::time::timeout(timeout, self.cluster.linearizable()).await {
                     Ok(Ok(())) => {}
                     Ok(Err(error)) => {
@@ -92,6 +93,11 @@ impl Bridge {
             }
             pulse.beat(self.clock.now());
         }
+    }
+
+    /// Adds the round trips to connect to the farthest origin, or to pass through it, and to ask.
+    fn allowing_for_distance(&self, timeout: Duration) -> Duration {
+        timeout + self.cluster.longest_round_trip() * 3
     }
 
     /// Applies each new view until the cluster shuts down.
@@ -220,7 +226,10 @@ impl Bridge {
             .filter(|cut| matches!(self.cut(name, cut), CutOutcome::Missing(_)));
         let others = origins(&view);
         let filling = join_all(missing.map(|cut| self.fill_from_any(name, cut, &others)));
-        if tokio::time::timeout(TAKEOVER_TIMEOUT, filling).await.is_err() {
+        if tokio::time::timeout(self.allowing_for_distance(TAKEOVER_TIMEOUT), filling)
+            .await
+            .is_err()
+        {
             metrics::counter!("headwater_cluster_groups_unfilled_total").increment(1);
             tracing::warn!(stream = %name, "no node delivered the rest of the group in flight");
         }
@@ -257,7 +266,10 @@ impl Bridge {
         let requests: FuturesUnordered<_> =
             others.map(|node| self.fetch_timeline_from(node, name, &wanted)).collect();
         let mut timelines = requests.filter_map(std::future::ready);
-        tokio::time::timeout(TAKEOVER_TIMEOUT, timelines.next()).await.ok().flatten()
+        tokio::time::timeout(self.allowing_for_distance(TAKEOVER_TIMEOUT), timelines.next())
+            .await
+            .ok()
+            .flatten()
     }
 
     async fn fetch_timeline_from(

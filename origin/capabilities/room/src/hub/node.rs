@@ -161,6 +161,12 @@ pub trait Node: Send + Sync + 'static {
         None
     }
 
+    /// Changes when the cluster is restored from a backup, and so goes back in its rooms' logs.
+    #[doc(hidden)]
+    fn generation(&self) -> u64 {
+        0
+    }
+
     /// On an origin: whether all origins run at least this version, and no older one can join. Until
     /// then rooms cannot be deleted, only elections extend lots, and closings are reported once.
     async fn all_origins_are_current(&self) -> bool {

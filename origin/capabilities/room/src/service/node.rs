@@ -246,6 +246,10 @@ impl Node for Surroundings {
         Some(self.placement.lock().follow(view))
     }
 
+    fn generation(&self) -> u64 {
+        self.context.cluster.view().borrow().first_origin().0
+    }
+
     async fn all_origins_are_current(&self) -> bool {
         self.context.cluster.require_version(FIRST_REQUIRED_VERSION).await
     }

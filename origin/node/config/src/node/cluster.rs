@@ -54,7 +54,7 @@ section! {
         heartbeat: Duration = ms(50), in (ms(10), secs(5));
         /// A node starts an election after hearing no leader for a random time between this and
         /// `election_max`. The default is four heartbeats, so that packet loss causes no needless
-        /// elections; distant nodes need it well above their round-trip time.
+        /// elections. Origins over 200 ms of round trip apart need more.
         election_min: Duration = ms(200), in (ms(20), secs(30));
         /// Maximum election timeout, and the leader's lease: a dead leader is replaced within twice
         /// this time. A larger gap to `election_min` makes split votes rarer.

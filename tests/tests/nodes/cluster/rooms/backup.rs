@@ -4,21 +4,27 @@ use std::path::Path;
 
 use headwater_room::verify::verify;
 use headwater_tests::cluster::member::{TIMEOUT, until};
-use headwater_tests::cluster::{Clip, Member, Trio};
+use headwater_tests::cluster::{Clip, Member, Recorder, Trio};
 use headwater_tests::node::binary;
 use headwater_tests::program::{Output, Program};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
+use super::socket::Socket;
 use super::storm::bid;
-use super::{call, log_of, operate};
+use super::{GUESTS, call, log_of, operate};
 use crate::cluster::guards::support::{Scratch, answer_with, recording_of};
 use crate::cluster::kept::{SECRET, frames_in, is_revoked, token};
 use crate::cluster::small_disk::Disk;
 
 async fn restore(file: &Path, data: &Path, passphrase: Option<&Path>) -> Output {
+    let more = passphrase.into_iter().flat_map(|file| ["--passphrase-file".as_ref(), file]);
+    restore_with(file, data, more.collect()).await
+}
+
+async fn restore_with(file: &Path, data: &Path, more: Vec<&Path>) -> Output {
     let mut words = vec!["cluster".as_ref(), "restore".as_ref(), file, "--data".as_ref(), data];
-    words.extend(passphrase.into_iter().flat_map(|file| ["--passphrase-file".as_ref(), file]));
+    words.extend(more);
     let program = Program::start(binary().expect("the node").to_str().expect("a path"), words);
     program.expect("the command").finish(TIMEOUT).await.expect("it ends")
 }
@@ -88,6 +94,41 @@ async fn a_restored_cluster_has_its_logs_its_keys_and_its_revocations() {
     assert_eq!(operate(node, "GET", "spring/-/lots/1", &Value::Null).await["reserve"], 4_500);
     assert!(is_revoked(node, "refund").await);
     assert!(frames_in(node, "film", recording.as_str().expect("an id"), "video").await >= 30);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_kept_relay_serves_the_restored_sale_and_stream_to_the_clients_that_it_has() {
+    let mut trio = Trio::new("backup-relays", &[GUESTS]).expect("ports");
+    trio.members[0].restart().await.expect("the node starts");
+    trio.add(3, &[GUESTS, ("CLUSTER__ROLE", "relay")]).await.expect("a relay");
+    let (file, clip) = (trio.folder().join("backup"), Clip::create().await.expect("a clip"));
+    let [old, new, _, relay] = &mut trio.members[..] else { panic!("four nodes") };
+    operate(old, "PUT", "sale/main/-/lots/1", &json!({ "start": 1, "increment": 1 })).await;
+    assert!(back_up(old, &file, "").await.status.success());
+    let mut socket = Socket::join(vec![relay.http], "/rooms/sale/main?name=ann".into()).await;
+    let bid = |amount: u64| json!({ "kind": "bid", "id": amount.to_string(), "lot": "1", "amount": amount });
+    for amount in [100, 200] {
+        assert_eq!(socket.ask(bid(amount)).await["accepted"], true);
+    }
+    socket.wait_for(|it| it["price"] == 200).await;
+    let recorder = Recorder::start(std::slice::from_ref(relay), "cam");
+    let encoder = clip.publish(&old.rtmp_url("cam")).expect("an encoder");
+    recorder.advance(0, 3).await.expect("the relay serves the stream");
+    old.kill().await.expect("it was running");
+    drop(encoder);
+
+    let restored = restore_with(&file, &new.data(), vec!["--keep-relays".as_ref()]).await;
+    assert!(restored.status.success(), "{}", restored.err);
+    new.restart().await.expect("it starts, at another address");
+    socket.wait_for(|it| it["kind"] == "gap").await;
+    let mut other = Socket::join(vec![relay.http], "/rooms/sale/main?name=bob".into()).await;
+    assert_eq!(other.of_kind("bid").count(), 0, "the lost bids are not shown");
+    assert_eq!(other.ask(bid(5)).await["accepted"], true);
+    socket.wait_for(|it| it["kind"] == "bid" && it["amount"] == 5).await;
+
+    let _encoder = clip.publish(&new.rtmp_url("cam")).expect("an encoder");
+    recorder.advance(0, 20).await.expect("the relay serves the stream again");
+    assert_eq!(recorder.check(), [""; 0]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

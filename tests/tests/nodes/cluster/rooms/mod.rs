@@ -6,7 +6,7 @@ mod clients;
 mod full_disk;
 mod history;
 mod keeping;
-mod socket;
+pub(crate) mod socket;
 mod storm;
 mod wrong_clock;
 

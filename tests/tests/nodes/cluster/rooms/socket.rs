@@ -12,17 +12,17 @@ use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, connect_async};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(150);
 
-pub(super) struct Socket {
+pub(crate) struct Socket {
     nodes: Vec<SocketAddr>,
     path: String,
     socket: Option<WebSocketStream<MaybeTlsStream<TcpStream>>>,
     /// Every broadcast message so far.
-    pub(super) received: Vec<Value>,
+    pub(crate) received: Vec<Value>,
 }
 
 impl Socket {
     /// `path` has a query. Returns once the room's history has arrived.
-    pub(super) async fn join(nodes: Vec<SocketAddr>, path: String) -> Self {
+    pub(crate) async fn join(nodes: Vec<SocketAddr>, path: String) -> Self {
         let mut socket = Self { nodes, path, socket: None, received: Vec::new() };
         socket.wait_for(|message| message["kind"] == "synced").await;
         socket
@@ -63,7 +63,7 @@ impl Socket {
     }
 
     /// The first such broadcast message, be it an earlier one.
-    pub(super) async fn wait_for(&mut self, is_wanted: impl Fn(&Value) -> bool) -> Value {
+    pub(crate) async fn wait_for(&mut self, is_wanted: impl Fn(&Value) -> bool) -> Value {
         let mut found = self.received.iter().find(|it| is_wanted(it)).cloned();
         let wait = async {
             while found.is_none() {
@@ -77,14 +77,14 @@ impl Socket {
     }
 
     /// The next message after `text` has been sent once.
-    pub(super) async fn ask_once(&mut self, text: impl ToString) -> Value {
+    pub(crate) async fn ask_once(&mut self, text: impl ToString) -> Value {
         let socket = self.socket.as_mut().expect("a connection");
         socket.send(Message::text(text.to_string())).await.expect("it is open");
         tokio::time::timeout(TIMEOUT, self.next()).await.expect("an answer in time")
     }
 
     /// Repeats `text` until it has a receipt.
-    pub(super) async fn ask(&mut self, text: impl ToString) -> Value {
+    pub(crate) async fn ask(&mut self, text: impl ToString) -> Value {
         let text = text.to_string();
         let ask = async {
             loop {
@@ -106,7 +106,7 @@ impl Socket {
         tokio::time::timeout(TIMEOUT, ask).await.expect("a receipt in time")
     }
 
-    pub(super) fn of_kind(&self, kind: &str) -> impl DoubleEndedIterator<Item = &Value> {
+    pub(crate) fn of_kind(&self, kind: &str) -> impl DoubleEndedIterator<Item = &Value> {
         self.received.iter().filter(move |message| message["kind"] == kind)
     }
 }

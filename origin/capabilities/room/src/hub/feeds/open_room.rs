@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::children::{Interest, Mailbox, News};
+use crate::cursor::Position;
 use crate::feed::Feed;
 use crate::host::Host;
 
@@ -87,6 +88,15 @@ impl RoomState {
 
     pub(super) fn highest_known_run(&self) -> u64 {
         self.highest_run.max(self.feed.newest.position.run)
+    }
+
+    /// Forgets the messages, since the log no longer has their entries. Listeners get a gap.
+    pub(super) fn start_over(&mut self) {
+        self.highest_run = self.highest_known_run();
+        let newest = self.feed.newest.position;
+        self.feed = Feed::default();
+        self.feed.evicted = Position { number: newest.number + 1, ..newest };
+        self.is_ready = false;
     }
 
     /// Adds the messages that another node has sent.

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::Feeds;
 use super::following::Follower;
-use super::open_room::{FeedSource, OpenRoom};
+use super::open_room::{FeedSource, OpenRoom, RoomState};
 use crate::host::Post;
 use crate::hub::Placement;
 
@@ -28,6 +28,7 @@ pub(super) struct Upkeep<'a> {
     tasks: JoinSet<()>,
     /// As of the last round, with whether this node could host then.
     placement: Option<(Placement, bool)>,
+    generation: u64,
     replan_at: Option<Instant>,
     expiry_at: Instant,
 }
@@ -35,7 +36,15 @@ pub(super) struct Upkeep<'a> {
 impl<'a> Upkeep<'a> {
     pub(super) fn new(feeds: &'a Feeds) -> Self {
         let expiry_at = Instant::now();
-        Self { feeds, tasks: JoinSet::new(), placement: None, replan_at: None, expiry_at }
+        let generation = feeds.node.generation();
+        Self {
+            feeds,
+            tasks: JoinSet::new(),
+            placement: None,
+            generation,
+            replan_at: None,
+            expiry_at,
+        }
     }
 
     pub(super) async fn run(mut self) {
@@ -44,6 +53,7 @@ impl<'a> Upkeep<'a> {
         let mut has_children = false;
         loop {
             while self.tasks.try_join_next().is_some() {}
+            self.follow_restore();
             if Instant::now() >= round_at {
                 self.round().await;
                 has_children = children.forget_silent();
@@ -56,6 +66,18 @@ impl<'a> Upkeep<'a> {
                 () = rooms.upkeep.notified() => {}
                 () = tokio::time::sleep_until(round_at), if open > 0 || has_children => {}
             }
+        }
+    }
+
+    /// A relay outlasts a restore, with messages that are no longer true.
+    fn follow_restore(&mut self) {
+        let Feeds { node, rooms, .. } = self.feeds;
+        let generation = node.generation();
+        if std::mem::replace(&mut self.generation, generation) == generation {
+            return;
+        }
+        for room in rooms.all().iter().filter(|room| room.state.lock().is_ready) {
+            rooms.change(room, RoomState::start_over);
         }
     }
 
