@@ -31,6 +31,7 @@ mod status;
 mod streams;
 #[cfg(test)]
 mod tests;
+mod trust;
 mod upstream;
 mod versions;
 
@@ -60,6 +61,8 @@ use self::registration::Voters;
 pub use self::shared::SharedError;
 pub use self::status::{ClusterStatus, NodeStatus};
 pub use self::streams::ClaimError;
+#[doc(hidden)]
+pub use self::streams::Testimony;
 use self::upstream::Upstream;
 use crate::application::Application;
 use crate::claim::ClaimRequest;
@@ -69,7 +72,7 @@ use crate::detect::{Detector, Health};
 use crate::endpoint::{Alpn, ConnectError, Endpoint, Inbound, Refused};
 use crate::feed::wire::Leadership;
 use crate::id::{Incarnation, NodeId, WallTime};
-use crate::identity::{Identity, JoinToken};
+use crate::identity::{Identity, JoinToken, TokenHash};
 use crate::raft::TypeConfig;
 use crate::store::{DiskSpace, StateMachine, relay_cache};
 use crate::time::Clocks;
@@ -206,7 +209,26 @@ impl Cluster {
     /// # Errors
     /// The claim is refused or cannot be committed.
     pub async fn claim(&self, request: ClaimRequest) -> Result<Grant, ClaimError> {
-        Box::pin(self.inner.claim(request)).await
+        Box::pin(self.inner.claim(request, Testimony::default())).await
+    }
+
+    /// On an origin: claims a stream for the relay that `request` names.
+    ///
+    /// # Errors
+    /// As [`Self::claim`].
+    #[doc(hidden)]
+    pub async fn claim_for(
+        &self,
+        request: ClaimRequest,
+        testimony: Testimony,
+    ) -> Result<Grant, ClaimError> {
+        Box::pin(self.inner.claim(request, testimony)).await
+    }
+
+    /// On a relay: what it knows of a stream that its origin is to claim for it.
+    #[doc(hidden)]
+    pub async fn testify(&self, stream: &StreamName) -> Testimony {
+        Box::pin(self.inner.testify(stream)).await
     }
 
     /// How long a stream's publisher at another node has been idle; `None` if it has no publisher
@@ -281,13 +303,21 @@ impl Cluster {
         role: Role,
         valid_for: Duration,
     ) -> Result<JoinToken, TokenError> {
+        self.store_join_token(|token| token.hash_for(role), valid_for).await
+    }
+
+    async fn store_join_token(
+        &self,
+        hash: impl FnOnce(&JoinToken) -> TokenHash,
+        valid_for: Duration,
+    ) -> Result<JoinToken, TokenError> {
         let identity = &self.inner.identity;
         let token =
             JoinToken::create(identity.subject().cluster, identity.authority_certificate())?;
         let now = self.inner.wall_time();
         let life = u64::try_from(valid_for.as_millis()).unwrap_or(u64::MAX);
         let command =
-            Command::PutJoinToken { token: token.hash_for(role), expires: now.plus_ms(life), now };
+            Command::PutJoinToken { token: hash(&token), expires: now.plus_ms(life), now };
         match self.propose(command).await? {
             Answer::Refused(refusal) => Err(TokenError::Refused(refusal)),
             _ => Ok(token),

@@ -42,7 +42,7 @@ pub const PLACEMENT_VERSION: u16 = 7;
 pub enum Role {
     /// May vote and may take publishers.
     Origin,
-    /// Neither votes nor ingests.
+    /// Does not vote, and takes publishers only if it is trusted.
     Relay,
 }
 

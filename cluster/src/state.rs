@@ -17,6 +17,7 @@ mod shards;
 mod snapshot;
 mod streams;
 mod succession;
+pub(crate) mod trust;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,7 +30,7 @@ pub use self::nodes::{JoinToken, Joining, NodeRecord};
 pub(crate) use self::shards::Shards;
 pub use self::snapshot::SnapshotError;
 pub use self::streams::{Floor, Owner, Publisher, Start, StreamRecord};
-use crate::command::{Answer, Command, Refusal};
+use crate::command::{Answer, Command, PLACEMENT_VERSION, Refusal};
 use crate::id::NodeId;
 
 /// Group numbers that an owner may use before it must reserve more. Owners reserve when half are
@@ -144,6 +145,11 @@ impl State {
     #[must_use]
     pub fn applied(&self) -> u64 {
         self.directory.applied
+    }
+
+    /// The first command version whose nodes apply `command` as this one does.
+    pub(crate) fn version_needed_for(&self, command: &Command) -> u16 {
+        if self.directory.is_claim_of_relay(command) { PLACEMENT_VERSION } else { command.since() }
     }
 
     /// A copy for readers.

@@ -8,6 +8,7 @@ use headwater_context::versions::NodeVersions;
 use headwater_context::{Capability, Context};
 use headwater_drm::{ContentKeys, DrmService};
 use headwater_mesh::Mesh;
+use headwater_mesh::ownership::{Clustered, RelayOwners};
 use headwater_observe::Observer;
 use headwater_placement::{Placement, Probes};
 use headwater_record::RecordService;
@@ -42,7 +43,7 @@ impl Capabilities {
         rules: &mut StreamRules,
         replica: Arc<Replica>,
         keys: Arc<ContentKeys>,
-        store: Arc<Store>,
+        (store, ownership): (Arc<Store>, &Clustered),
     ) -> Self {
         let observer = Observer::new(context, app.probes());
         let probes =
@@ -67,10 +68,12 @@ impl Capabilities {
         );
         let ads = AdService::new(context, rules.share());
         let standbys = Standbys::new(context);
+        let relay_owners = RelayOwners::new(context, ownership, store.clone());
         let settings = SettingsService::new(context, store, versions.releases());
         let all: Vec<Arc<dyn Capability>> = vec![
             webrtc.clone(),
             Mesh::new(context, Arc::clone(&app.bridge)),
+            relay_owners,
             rooms.clone(),
             Arc::new(Backups { context: Arc::clone(context), hub: Arc::clone(&rooms.hub) }),
             DrmService::new(context, keys, versions.releases()),

@@ -132,7 +132,7 @@ impl Node {
             access = access.at(tree.http.listen.ip());
         }
         let client = HttpsClient::default();
-        let backend = Arc::new(NodeBackend::new(cluster.clone(), client.clone()));
+        let backend = Arc::new(NodeBackend::new(cluster.clone(), client.clone(), &tree));
         access.connect(backend.clone());
         let store = Store::new(cluster.clone(), SCHEMAS, Arc::clone(&tree));
         let in_force = store.take();
@@ -198,8 +198,14 @@ impl Node {
         // Cannot fail: it is only set here.
         let _ = app.addresses.set(addresses.clone());
         let context = app.context(reloads, client);
-        let capabilities =
-            Capabilities::new(&app, &context, &mut rules, replica, keys, Arc::clone(&store));
+        let capabilities = Capabilities::new(
+            &app,
+            &context,
+            &mut rules,
+            replica,
+            keys,
+            (Arc::clone(&store), &ownership),
+        );
         let services = Arc::new(Services {
             reloader: Reloader::new(
                 &app,

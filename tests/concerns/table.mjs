@@ -24,7 +24,7 @@ export const CONCERNS = {
   'origin/node/http/': 'firewall https-load tokens access::flood:: access::tls::',
   'origin/base/live/':
     'irregular backup data fallback matrix slow-publisher static-screen cluster::failover:: low_latency:: soak::',
-  'origin/capabilities/mesh/': 'drain fallback hops publisher cluster::',
+  'origin/capabilities/mesh/': 'drain fallback hops publisher relay-publishers cluster::',
   'origin/capabilities/observe/': 'fallback operations pages settings-outages',
   'origin/base/balancer/': 'placement',
   'origin/capabilities/placement/': 'drain placement cluster::cache::',
@@ -33,7 +33,7 @@ export const CONCERNS = {
   'origin/capabilities/room/': 'match rooms cluster::rooms::',
   'origin/protocols/rtmp/': 'access matrix remotes access::entries:: protocols::',
   'origin/capabilities/settings/': 'settings settings-outages tutorial',
-  'origin/capabilities/sources/': 'asleep backup data fallback remotes settings',
+  'origin/capabilities/sources/': 'asleep backup data fallback relay-publishers remotes settings',
   'origin/capabilities/sports/': 'data match sports',
   'origin/protocols/srt/': 'access backup badlink data matrix remotes protocols::srt::',
   'origin/base/sale/': 'match rooms cluster::rooms::',

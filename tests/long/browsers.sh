@@ -80,6 +80,9 @@ run_long_first_frame() {
   prepare_e2e && SPEC_TIMEOUT_MS=10800000 step first-frame run_specs ../long/first-frame
 }
 
+describe 'long relay-owner' '' '2 min' 'Chromium publishes at a distant relay, and goes on at its neighbour when that is killed.'
+run_long_relay_owner() { prepare_e2e && step relay-owner run_specs ../long/relay-owner; }
+
 describe 'long regions-play' '' '3 min' 'Chromium plays from a relay below a relay, over links with delay.'
 run_long_regions_play() { prepare_e2e && step regions-play run_specs ../long/regions; }
 

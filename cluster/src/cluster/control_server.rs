@@ -1,7 +1,7 @@
 //! Serves other members' control requests.
 //!
-//! Origins may send any request. Relays may change only their own entry and drain state. A command
-//! that names a node as its author must be sent by that node.
+//! Origins may send any request. Relays may change only their own entry, drain state and streams. A
+//! command that names a node as its author must be sent by that node, or by an origin for a relay.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,6 +15,7 @@ use crate::endpoint::Inbound;
 use crate::id::NodeId;
 use crate::identity::{Refusal, Request as CertificateRequest, Subject, VALIDITY};
 use crate::transport::wire::{self, CONTROL_MAX, WireError};
+use crate::view::View;
 
 /// Serves requests until the endpoint is closed.
 pub(super) async fn serve(cluster: Arc<Inner>, mut queue: mpsc::Receiver<Inbound>) {
@@ -40,7 +41,7 @@ async fn answer(
         Err(error) if error.is_malformed() => return Err((Refusal::Malformed, error.to_string())),
         Err(_) => return Ok(()),
     };
-    check(&request, &peer)?;
+    check(&request, &peer, &cluster.view())?;
     if let Request::Follow { from } = request {
         if let Some(feeds) = cluster.feeds() {
             feed_server::serve(&cluster, feeds, peer.node, from, send).await;
@@ -64,7 +65,7 @@ async fn answer(
 }
 
 /// Authorizes a request.
-fn check(request: &Request, peer: &Subject) -> Result<(), (Refusal, String)> {
+fn check(request: &Request, peer: &Subject, view: &View) -> Result<(), (Refusal, String)> {
     let Request::Propose(command) = request else {
         return match (request, peer.role) {
             (
@@ -76,13 +77,13 @@ fn check(request: &Request, peer: &Subject) -> Result<(), (Refusal, String)> {
     };
     if let Some(author) = author(command)
         && author != peer.node
-        && !may_forward(command, peer)
+        && !may_forward(command, peer, view)
     {
         return Err((Refusal::ForgedNodeId, format!("a command in the name of node {author}")));
     }
     let own_entry = match command {
-        Command::PutNode(info) => info.role == peer.role || may_forward(command, peer),
-        _ => peer.role == Role::Relay && command.is_allowed_for_relay(peer.node),
+        Command::PutNode(info) => info.role == peer.role || may_forward(command, peer, view),
+        _ => peer.role == Role::Relay && view.lets_relay_propose(peer.node, command),
     };
     match (peer.role, own_entry, command) {
         (Role::Relay, false, _) | (Role::Origin, false, Command::PutNode(_)) => {
@@ -92,9 +93,15 @@ fn check(request: &Request, peer: &Subject) -> Result<(), (Refusal, String)> {
     }
 }
 
-/// An origin forwards the registration of the relays that it feeds.
-fn may_forward(command: &Command, peer: &Subject) -> bool {
-    let for_relay = matches!(command, Command::PutNode(info) if info.role == Role::Relay);
+/// An origin forwards the commands of the relays that it feeds.
+fn may_forward(command: &Command, peer: &Subject, view: &View) -> bool {
+    let for_relay = match command {
+        Command::PutNode(info) => info.role == Role::Relay,
+        _ => author(command).is_some_and(|author| {
+            view.is_removed(author)
+                || view.node(author).is_some_and(|it| it.info.role == Role::Relay)
+        }),
+    };
     for_relay && peer.role == Role::Origin
 }
 
@@ -112,7 +119,7 @@ async fn handle(cluster: &Inner, peer: &Subject, request: Request) -> Response {
     match request {
         // A relay knows only one origin, which forwards to the leader.
         Request::Propose(command) if peer.role == Role::Relay => {
-            match cluster.propose(command).await {
+            match cluster.propose_for(peer.node, command).await {
                 Ok(answer) => Response::Answer(answer),
                 Err(ProposeError::TooBusy) => Response::TooBusy,
                 Err(_) => Response::NoQuorum,

@@ -6,13 +6,15 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 
-use super::Inner;
+use super::{Cluster, Inner};
 use crate::command::{Answer, Command, Refusal as CommandRefusal, Role};
 use crate::control::join::{ANSWER_TIMEOUT, PEERS_MAX};
 use crate::control::messages::{JOIN_VERSION, JoinRequest, JoinResponse};
 use crate::endpoint::{Inbound, refuse};
 use crate::id::WallTime;
-use crate::identity::{Peer, Refusal, Request, Subject, TokenHash, VALIDITY, hash_of};
+use crate::identity::{
+    Peer, Refusal, Request, Subject, TokenHash, VALIDITY, hash_of, trusted_hash_of,
+};
 use crate::transport::hello::program;
 use crate::transport::wire::{self, JOIN_MAX, WireError};
 use crate::view::View;
@@ -41,7 +43,7 @@ pub(super) async fn serve(cluster: Arc<Inner>, mut queue: mpsc::Receiver<Inbound
     }
 }
 
-async fn answer(cluster: &Inner, inbound: &Inbound) -> Result<(), (Refusal, String)> {
+async fn answer(cluster: &Arc<Inner>, inbound: &Inbound) -> Result<(), (Refusal, String)> {
     let read_request = async {
         let (send, mut receive) = inbound.connection.accept_bi().await?;
         let request: JoinRequest = wire::read_prefix(&mut receive, JOIN_MAX).await?;
@@ -69,7 +71,7 @@ async fn answer(cluster: &Inner, inbound: &Inbound) -> Result<(), (Refusal, Stri
 }
 
 /// Redeems the token and signs the certificate.
-async fn decide(cluster: &Inner, joiner: &JoinRequest) -> JoinResponse {
+async fn decide(cluster: &Arc<Inner>, joiner: &JoinRequest) -> JoinResponse {
     if joiner.version != JOIN_VERSION {
         return JoinResponse::Version { program: program(), version: JOIN_VERSION };
     }
@@ -86,11 +88,12 @@ async fn decide(cluster: &Inner, joiner: &JoinRequest) -> JoinResponse {
     };
     let (any, relays) =
         (hash_of(&joiner.secret, Role::Origin), hash_of(&joiner.secret, Role::Relay));
+    let trusted = trusted_hash_of(&joiner.secret);
     // Checked locally first, so that guessed tokens cannot fill the log.
-    let Some((token, expires)) = known_join_token(cluster, &[any, relays]).await else {
+    let Some((token, expires)) = known_join_token(cluster, &[any, relays, trusted]).await else {
         return JoinResponse::Refused("no such join token; it may have expired".into());
     };
-    if token == relays && joiner.role != Role::Relay {
+    if token != any && joiner.role != Role::Relay {
         return JoinResponse::Refused(
             "the token is for a relay, and this node is an origin".into(),
         );
@@ -114,6 +117,11 @@ async fn decide(cluster: &Inner, joiner: &JoinRequest) -> JoinResponse {
         return JoinResponse::Refused("this node had joined before: it needs a new token".into());
     }
     drop(view);
+    if token == trusted
+        && let Err(error) = (Cluster { inner: Arc::clone(cluster) }).set_trust(node, true).await
+    {
+        return JoinResponse::Later(error.to_string());
+    }
     let subject = Subject { cluster: us.cluster, node, role: joiner.role };
     let authority = match cluster.identity.authority() {
         Ok(authority) => authority,

@@ -329,7 +329,7 @@ impl Inner {
         upstream: &Upstream,
         command: Command,
     ) -> Result<Answer, ProposeError> {
-        if !command.is_allowed_for_relay(self.identity.node()) {
+        if !self.view().lets_relay_propose(self.identity.node(), &command) {
             return Err(ProposeError::Relay);
         }
         let deadline = Instant::now() + self.options.timings.propose_within;

@@ -6,17 +6,18 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use headwater_media::id::{Epoch, StreamName};
+use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
 use super::{Inner, ProposeError};
 use crate::claim::{ClaimRequest, Claiming, Progress, QUERY_TIMEOUT, Step};
-use crate::command::{Command, Grant, Refusal, Role};
+use crate::command::{Command, Grant, NodeState, Refusal, Role};
 use crate::control::holder::Arrival;
 use crate::control::messages::{Request, Response};
 use crate::detect::Health;
 use crate::endpoint::Alpn;
 use crate::id::NodeId;
-use crate::state::Publisher;
+use crate::state::{Publisher, StreamRecord};
 use crate::transport::link::{LiveConnection, request_on};
 use crate::transport::wire::CONTROL_MAX;
 
@@ -48,26 +49,44 @@ const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(1);
 /// Below all other control requests.
 const ARRIVAL_PRIORITY: i32 = 0;
 
+/// Assumed for a node in a region to which this one has no connection.
+const UNKNOWN_ROUND_TRIP: Duration = Duration::from_millis(150);
+
+/// What a relay knows of a stream that its origin claims for it.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Testimony {
+    /// What it has of the stream. The origins may have none.
+    progress: Option<Progress>,
+    /// The relay that owns the stream, if that does not answer it.
+    silent_owner: Option<NodeId>,
+}
+
 /// A node and its answer.
 type Reply = (NodeId, Option<Progress>);
 
 impl Inner {
     pub(super) async fn claim(
         self: &Arc<Self>,
-        request: ClaimRequest,
+        mut request: ClaimRequest,
+        testimony: Testimony,
     ) -> Result<Grant, ClaimError> {
         if self.upstream().is_some() {
             return Err(ClaimError::Relay);
         }
         let stream = request.stream.clone();
-        if self.would_fence_publisher(&request) {
+        let claimant = request.node;
+        let lost_owner = self.confirm_loss(&stream, testimony.silent_owner).await;
+        if lost_owner.is_some() {
+            request.takeover = true;
+        } else if self.would_fence_publisher(&request) {
             // Without a quorum nothing can be granted, so no publisher may be fenced.
             self.linearizable().await?;
         }
         let view = self.view();
         let origins = view.nodes().filter(|node| node.info.role == Role::Origin);
-        let timeout =
-            origins.map(|node| self.query_timeout(node.info.id)).max().unwrap_or(QUERY_TIMEOUT);
+        let owner = view.stream(&stream).map(|record| record.claimant.node);
+        let asked = origins.map(|node| node.info.id).chain(owner);
+        let timeout = asked.map(|node| self.query_timeout(node)).max().unwrap_or(QUERY_TIMEOUT);
         let claiming = Claiming::new(request, &view, Instant::now(), self.now().system);
         let mut claiming = claiming.with_timeout(timeout.max(QUERY_TIMEOUT));
         drop(view);
@@ -77,7 +96,16 @@ impl Inner {
                 Step::Ask { nodes, owner, epoch } => {
                     // A new channel discards late answers to an earlier attempt.
                     answers = mpsc::channel(16);
+                    // Only a fenced owner's report is exact, and that is asked for below.
+                    if let Some(progress) = testimony.progress.clone().filter(|_| claimant != owner)
+                    {
+                        claiming.on_progress(claimant, progress);
+                    }
                     for node in nodes {
+                        if Some(node) == lost_owner {
+                            claiming.on_silence(node);
+                            continue;
+                        }
                         self.query_progress(
                             node,
                             &stream,
@@ -112,6 +140,50 @@ impl Inner {
         }
     }
 
+    pub(super) async fn testify(&self, stream: &StreamName) -> Testimony {
+        let mut silent_owner = self.publishing_relay(stream);
+        if let Some(owner) = silent_owner
+            && self.answers(owner).await
+        {
+            silent_owner = None;
+        }
+        Testimony { progress: self.options.holder.progress(stream), silent_owner }
+    }
+
+    /// The owner, if it answers neither a relay nor this origin. Its publisher then need not wait
+    /// until the leader has missed it for long enough.
+    async fn confirm_loss(&self, stream: &StreamName, silent: Option<NodeId>) -> Option<NodeId> {
+        let owner = self.publishing_relay(stream).filter(|owner| Some(*owner) == silent)?;
+        (!self.answers(owner).await).then_some(owner)
+    }
+
+    /// Another relay that has the stream's publisher, and does not count as down.
+    fn publishing_relay(&self, stream: &StreamName) -> Option<NodeId> {
+        let view = self.view();
+        let is_live = |record: &&Arc<StreamRecord>| record.publisher == Publisher::Live;
+        let owner = view.stream(stream).filter(is_live)?.claimant;
+        let is_relay = view.node(owner.node)?.info.role == Role::Relay;
+        let is_other = owner.node != self.identity.node();
+        (is_relay && is_other && view.is_alive(owner.node, owner.incarnation)).then_some(owner.node)
+    }
+
+    async fn answers(&self, node: NodeId) -> bool {
+        let response = self.request(node, &Request::Time, self.query_timeout(node)).await;
+        matches!(response, Response::Time(_))
+    }
+
+    /// The round trip of some connection with a node of the same region as `node`.
+    fn round_trip_near(&self, node: NodeId) -> Duration {
+        let view = self.view();
+        let region_of = |node| view.node(node).map(|record| &record.info.region);
+        if region_of(node) == Some(&self.options.region) {
+            return Duration::ZERO;
+        }
+        let inbound = self.registry().map(|registry| registry.inbound()).unwrap_or_default();
+        let near = inbound.iter().find(|(other, ..)| region_of(*other) == region_of(node));
+        near.map_or(UNKNOWN_ROUND_TRIP, |(.., connection)| connection.rtt())
+    }
+
     /// Whether the claim would end a live session at a reachable node.
     fn would_fence_publisher(&self, request: &ClaimRequest) -> bool {
         let view = self.view();
@@ -128,6 +200,15 @@ impl Inner {
             return SUSPECT_QUERY_TIMEOUT;
         }
         let live = self.links.get(Alpn::Control, node).and_then(|link| link.live());
+        let view = self.view();
+        match view.node(node).filter(|record| record.info.role == Role::Relay) {
+            Some(relay) if relay.state() == NodeState::Down => return SUSPECT_QUERY_TIMEOUT,
+            // A handshake and a hello come first.
+            Some(_) if live.is_none() => {
+                return (QUERY_TIMEOUT + self.round_trip_near(node) * 3).min(QUERY_TIMEOUT_MAX);
+            }
+            _ => {}
+        }
         let round_trip = live.map(|live| live.connection.rtt()).unwrap_or_default();
         (round_trip * 2).clamp(QUERY_TIMEOUT, QUERY_TIMEOUT_MAX)
     }

@@ -6,6 +6,7 @@ mod keeping;
 mod life;
 mod regions;
 mod relays;
+mod trust;
 
 use std::path::PathBuf;
 use std::sync::Arc;

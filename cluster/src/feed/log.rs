@@ -149,10 +149,15 @@ pub(crate) struct FeedLog {
 impl FeedLog {
     /// Adds an applied entry. Followers see it after [`FeedLog::publish`].
     pub(crate) fn push(&self, at: Position, command: Option<&Command>) {
+        self.push_since(at, command, command.map_or(0, Command::since));
+    }
+
+    /// Like [`Self::push`]. Followers with a command version below `since` get a snapshot in its place.
+    pub(crate) fn push_since(&self, at: Position, command: Option<&Command>, since: u16) {
         match encode_entry(command) {
             Ok(bytes) => {
                 let mut ring = self.ring.lock();
-                ring.push(at, bytes, command.map_or(0, Command::since));
+                ring.push(at, bytes, since);
                 if command.is_some_and(|command| !matches!(command, Command::Extend { .. })) {
                     ring.changed_at = at.index;
                 }

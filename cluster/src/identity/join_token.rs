@@ -45,6 +45,11 @@ impl JoinToken {
         hash_of(&self.secret, role)
     }
 
+    /// Its stored hash, if it admits a trusted relay.
+    pub(crate) fn trusted_hash(&self) -> TokenHash {
+        trusted_hash_of(&self.secret)
+    }
+
     /// Sent by the joiner after it has authenticated the cluster.
     pub(crate) fn secret(&self) -> &[u8; HASH] {
         &self.secret
@@ -57,6 +62,10 @@ pub(crate) fn hash_of(secret: &[u8], role: Role) -> TokenHash {
         Role::Origin => sha256(secret),
         Role::Relay => sha256(&[b"relay ", secret].concat()),
     }
+}
+
+pub(crate) fn trusted_hash_of(secret: &[u8]) -> TokenHash {
+    sha256(&[b"trusted relay ", secret].concat())
 }
 
 /// A truncated hash that detects copying mistakes; it has no security function.

@@ -380,7 +380,7 @@ impl State {
         if node.info.incarnation != claimant.incarnation {
             return Err(Refusal::OtherIncarnation { current: node.info.incarnation });
         }
-        if node.info.role != Role::Origin {
+        if node.info.role != Role::Origin && !self.directory.is_trusted(claimant.node) {
             return Err(Refusal::NotAnOrigin);
         }
         match node.state() {

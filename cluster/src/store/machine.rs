@@ -236,7 +236,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                     Answer::Applied(answer)
                 }
                 EntryPayload::Normal(command) => {
-                    self.feed.push(log_id.into(), Some(&command));
+                    let since = self.state.version_needed_for(&command);
+                    self.feed.push_since(log_id.into(), Some(&command), since);
                     self.state.apply(log_id.index, &command)
                 }
                 EntryPayload::Membership(membership) => {

@@ -38,6 +38,9 @@ pub(super) enum ClusterCommand {
         /// Role that may join; `relay` excludes origins, which receive the cluster's CA key
         #[arg(long, value_name = "ROLE", default_value = "origin", value_parser = role)]
         role: NodeRole,
+        /// Admit only a relay, and give it the right to own streams
+        #[arg(long)]
+        trusted: bool,
         #[command(flatten)]
         find: FindArgs,
     },
@@ -73,6 +76,17 @@ pub(super) enum ClusterCommand {
         #[arg(value_parser = node)]
         node: String,
         /// End the drain: the node accepts publishers again
+        #[arg(long)]
+        end: bool,
+        #[command(flatten)]
+        find: FindArgs,
+    },
+    /// Give a relay the right to own streams
+    Trust {
+        /// The relay's id or name; use `id:NUMBER` if the id is also another node's name
+        #[arg(value_parser = node)]
+        node: String,
+        /// Take the right away
         #[arg(long)]
         end: bool,
         #[command(flatten)]
@@ -178,11 +192,14 @@ fn role(text: &str) -> Result<NodeRole, String> {
 pub(super) fn run(command: ClusterCommand) -> anyhow::Result<()> {
     match command {
         ClusterCommand::Init { folder } => init(&folder),
-        ClusterCommand::JoinToken { expires, role, find } => join_token(&find, expires, role),
+        ClusterCommand::JoinToken { expires, role, trusted, find } => {
+            join_token(&find, expires, role, trusted)
+        }
         ClusterCommand::Status { json, find } => status(&find, json),
         ClusterCommand::Explain { stream, json, find } => explain(&find, &stream, json),
         ClusterCommand::Set { options, find } => set(&find, &options),
         ClusterCommand::Drain { node, end, find } => drain(&find, &node, end),
+        ClusterCommand::Trust { node, end, find } => trust(&find, &node, end),
         ClusterCommand::Remove { node, force, find } => remove(&find, &node, force),
         ClusterCommand::Backup { file, passphrase_file, find } => {
             backup::save(&find, &file, passphrase_file.as_deref())
@@ -211,12 +228,21 @@ fn init(folder: &FolderArgs) -> anyhow::Result<()> {
     ))
 }
 
-fn join_token(find: &FindArgs, expires: Duration, role: NodeRole) -> anyhow::Result<()> {
+fn join_token(
+    find: &FindArgs,
+    expires: Duration,
+    role: NodeRole,
+    trusted: bool,
+) -> anyhow::Result<()> {
+    let role = if trusted { NodeRole::Relay } else { role };
     // The API parses durations like the configuration does.
     let mut body = serde_json::json!({ "expires": format!("{}ms", expires.as_millis().max(1)) });
     // Omit the default role: older nodes do not know the field.
     if role == NodeRole::Relay {
         body["role"] = "relay".into();
+    }
+    if trusted {
+        body["trusted"] = true.into();
     }
     let answer = send(find, Method::POST, "/api/v1/cluster/join-tokens", Some(&body))?;
     let text = |key| answer.get(key).and_then(Json::as_str);
@@ -272,6 +298,18 @@ fn drain(find: &FindArgs, node: &str, end: bool) -> anyhow::Result<()> {
         ));
     }
     Ok(())
+}
+
+fn trust(find: &FindArgs, node: &str, end: bool) -> anyhow::Result<()> {
+    let path = format!("/api/v1/cluster/nodes/{node}/trust");
+    if end {
+        call(find, Method::DELETE, &path)?;
+        return print(&format!("{node} takes no new publishers; those that it has stay\n"));
+    }
+    call(find, Method::PUT, &path)?;
+    print(&format!(
+        "{node} is trusted: it takes publishers if it has [cluster] accept_publishers\n"
+    ))
 }
 
 fn remove(find: &FindArgs, node: &str, force: bool) -> anyhow::Result<()> {

@@ -56,6 +56,10 @@ pub(super) fn description(answer: &Json) -> String {
         let node = nodes.iter().find(|node| node["id"] == *id);
         node.map_or_else(|| format!("node {id}"), |node| format!("{} ({id})", text(node, "name")))
     };
+    let trusted: Vec<_> = list(answer, "trusted_relays").iter().map(name_of).collect();
+    if !trusted.is_empty() {
+        out += &format!("trusted relays: {}\n", trusted.join(", "));
+    }
     for fault in list(answer, "room_faults") {
         out += &format!("FAULT of {}: {}\n", name_of(&fault["node"]), text(fault, "fault"));
     }

@@ -9,6 +9,7 @@ use headwater_access::{Access, Backend};
 use headwater_cluster::cluster::{CallHandler, Cluster};
 use headwater_cluster::command::{CROWDS_VERSION, NodeState, Role};
 use headwater_cluster::id::NodeId;
+use headwater_config::Tree;
 use headwater_context::calls::{Answerers, CallKind};
 use headwater_tls::{HttpsClient, Store};
 use http::Request;
@@ -23,10 +24,11 @@ pub(super) struct NodeBackend {
     client: HttpsClient,
     origin_calls: Semaphore,
     leader_calls: Semaphore,
+    accepts_publishers: bool,
 }
 
 impl NodeBackend {
-    pub(super) fn new(cluster: Cluster, client: HttpsClient) -> Self {
+    pub(super) fn new(cluster: Cluster, client: HttpsClient, config: &Tree) -> Self {
         // An origin answers itself.
         let origin_calls =
             if cluster.role() == Role::Relay { CALLS_MAX } else { Semaphore::MAX_PERMITS };
@@ -35,6 +37,7 @@ impl NodeBackend {
             client,
             origin_calls: Semaphore::new(origin_calls),
             leader_calls: Semaphore::new(CALLS_MAX),
+            accepts_publishers: config.cluster.accept_publishers,
         }
     }
 
@@ -73,6 +76,10 @@ impl Backend for NodeBackend {
 
     fn origin_takes_batches(&self) -> bool {
         self.cluster.origin_version().is_some_and(|version| version >= CROWDS_VERSION)
+    }
+
+    fn needs_permits(&self) -> bool {
+        self.accepts_publishers && self.cluster.view().borrow().is_trusted(self.cluster.node())
     }
 
     fn is_leader(&self) -> bool {

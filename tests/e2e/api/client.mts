@@ -180,6 +180,9 @@ async function cluster(api: Api, { stream, relay }: Scene) {
   assert.equal(ok(await api.GET('/api/v1/cluster/tree/{stream}', { params: tree })).nodes[1]?.name, relay);
   assert.ok(ok(await api.POST('/api/v1/cluster/join-tokens', { body: { role: 'relay', expires: '1m' } })).address);
   const params = { path: { node: relay } };
+  ok(await api.PUT('/api/v1/cluster/nodes/{node}/trust', { params }));
+  assert.equal(ok(await api.GET('/api/v1/cluster')).trusted_relays.length, 1);
+  ok(await api.DELETE('/api/v1/cluster/nodes/{node}/trust', { params }));
   ok(await api.PUT('/api/v1/cluster/nodes/{node}/drain', { params }));
   ok(await api.DELETE('/api/v1/cluster/nodes/{node}/drain', { params }));
   ok(await api.DELETE('/api/v1/cluster/nodes/{node}', { params }));

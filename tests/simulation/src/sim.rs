@@ -22,6 +22,7 @@ mod linear;
 mod net;
 mod node;
 mod publisher;
+mod relays;
 mod sale;
 mod world;
 
@@ -52,6 +53,8 @@ struct Options {
     deaths: bool,
     /// Also run an auction.
     bids: bool,
+    /// Also have relays own streams.
+    relays: bool,
     /// Frequent, colliding elections.
     fast_elections: bool,
 }
@@ -214,6 +217,16 @@ fn a_bad_day_loses_doubles_and_reorders_no_bid() {
     println!("{total:?}");
     assert_eq!(failures, []);
     assert!(total.bids > 0);
+}
+
+#[test]
+fn a_bad_day_breaks_no_rule_with_relays_that_own_streams() {
+    let options = Options { relays: true, ..Options::default() };
+    let Outcome { total, failures, .. } =
+        run_seeds(env("SIM_FIRST").unwrap_or(0), env("SIM_SEEDS").unwrap_or(8), options, 1);
+    println!("{total:?}");
+    assert_eq!(failures, []);
+    assert!(total.claims_of_relays > 0);
 }
 
 #[test]

@@ -28,6 +28,12 @@ pub trait Backend: Send + Sync + 'static {
         false
     }
 
+    /// Whether this is a relay that takes publishers, each of whom an origin must let in.
+    #[doc(hidden)]
+    fn needs_permits(&self) -> bool {
+        false
+    }
+
     /// Whether [`Self::ask_leader`] stays on this node.
     #[doc(hidden)]
     fn is_leader(&self) -> bool {
@@ -44,6 +50,8 @@ pub(crate) enum Call {
     Leases(LeaseUpdate),
     /// Many of [`Self::Identify`]. Answered by a verdict for each, or `null` for "ask again".
     Checks(Vec<Check>),
+    /// A relay has this publisher. Answered by a permission or a refusal.
+    Publisher(Box<AccessRequest>),
 }
 
 impl Call {

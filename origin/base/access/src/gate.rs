@@ -223,11 +223,17 @@ impl Access {
             }
             let id = SessionId::from_random(random()?).of_node(self.node);
             request.session = Some(id);
-            let grant = self.decide(&policy, &request).await?;
+            let permission = self.ask_permission(&policy, &request).await?;
+            let (grant, permit) = permission.map(|it| (it.grant, it.permit)).unzip();
+            let grant = match grant.flatten() {
+                Some(grant) => self.within_limits(&policy, &request, grant)?,
+                None => self.decide(&policy, &request).await?,
+            };
             let _share = self.take_viewer_share(limits, &request, &grant)?;
             let account = self.clients().open_session(limits, address, now())?;
             let counted = Counted { identifier: Arc::clone(&self.identifier), account, _share };
-            self.open_session(id, grant, &request, Some(counted)).await
+            let ticket = self.open_session(id, grant, &request, Some(counted)).await?;
+            Ok(ticket.with_permit(permit))
         });
         let admitted = admitted.await;
         admitted.map_err(|refusal| self.refuse(&request, refusal))
@@ -628,6 +634,9 @@ impl Access {
                 let check = |request| self.check_for_relay(request);
                 self.slow_checks.answer(node, checks, check).await
             }
+            Ok(Call::Publisher(request)) => {
+                serde_json::to_vec(&Box::pin(self.give_permission(node, &request)).await)
+            }
             Ok(Call::Leases(update)) => {
                 serde_json::to_vec(&self.tickets.leases.answer(node, &update).await)
             }
@@ -655,6 +664,10 @@ impl Access {
             policy.check_complete()?;
             identifier.identify(&policy, &request).await
         }
+    }
+
+    pub(crate) fn backend(&self) -> Option<&Arc<dyn Backend>> {
+        self.identifier.backend.get()
     }
 
     pub(crate) fn clients(&self) -> &Clients {

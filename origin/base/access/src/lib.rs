@@ -27,6 +27,7 @@ mod pass;
 pub mod password;
 mod pattern;
 mod pattern_index;
+mod permit;
 mod playback;
 mod policy;
 mod question;
@@ -51,6 +52,8 @@ mod tickets;
 mod token;
 mod webhook;
 
+#[doc(hidden)]
+pub use crate::permit::Permit;
 pub use backend::{Backend, url_for_display};
 pub use claims::parse_network;
 pub use credentials::Credentials;

@@ -3,6 +3,7 @@
 mod crowds;
 mod fairness;
 mod pairs;
+mod permits;
 mod recordings;
 mod redirects;
 mod renewal;

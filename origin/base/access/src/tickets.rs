@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 use crate::identify::{Identifier, now, random, unix_now};
 use crate::leases::{LIFETIME, Lease, Leases, Outcome, REVIEW_INTERVAL, Step};
 use crate::limits::{Account, client_network};
+use crate::permit::Permit;
 use crate::question::{AccessRequest, Grant, TokenId, hash, short_hash};
 use crate::refusal::{Reason, Refusal};
 use crate::revoked::Revoked;
@@ -46,6 +47,8 @@ struct Entry {
     term: Mutex<Term>,
     ended: CancellationToken,
     cause: OnceLock<Refusal>,
+    /// Of a publisher at a relay.
+    permit: OnceLock<Box<Permit>>,
 }
 
 /// What a fresh token replaces.
@@ -70,6 +73,13 @@ impl Drop for Counted {
 }
 
 impl Ticket {
+    pub(crate) fn with_permit(self, permit: Option<Permit>) -> Self {
+        if let Some(permit) = permit {
+            self.entry.permit.get_or_init(|| Box::new(permit));
+        }
+        self
+    }
+
     /// The session's id, which the webhook was told.
     #[must_use]
     pub fn session(&self) -> SessionId {
@@ -144,6 +154,10 @@ impl Tickets {
         self.open.get(&session).map(|entry| entry.address)
     }
 
+    pub(crate) fn permit_of(&self, session: SessionId) -> Option<Permit> {
+        self.open.get(&session)?.permit.get().map(|permit| Permit::clone(permit))
+    }
+
     pub(crate) fn new(identifier: Arc<Identifier>) -> Self {
         Self {
             revoked: ArcSwap::default(),
@@ -199,6 +213,7 @@ impl Tickets {
             term,
             ended: CancellationToken::new(),
             cause: OnceLock::new(),
+            permit: OnceLock::new(),
         });
         self.open.insert(id, Arc::clone(&entry));
         Ticket { id, entry, tickets: Arc::clone(self) }

@@ -8,6 +8,7 @@ mod api;
 mod config;
 mod metric_help;
 mod pods;
+mod relays;
 mod schedule;
 #[cfg(test)]
 mod tests;
@@ -30,7 +31,10 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use headwater_cluster::command::Role;
+use headwater_cluster::id::NodeId;
 use headwater_cluster::view::View;
+use headwater_context::calls::CallKind;
 use headwater_live::ingest::PlacedCue;
 use headwater_media::ad_break::Ad;
 use headwater_media::scte35::{Cue, CueKind};
@@ -105,6 +109,15 @@ impl Capability for AdService {
             () = self.take_cues(cues) => {}
             () = self.expire() => {}
         }
+    }
+
+    fn calls(&self) -> &'static [CallKind] {
+        &[CallKind::FillAdBreak]
+    }
+
+    async fn answer_node(&self, from: NodeId, _: CallKind, call: &[u8]) -> Vec<u8> {
+        self.fill_for_relay(from, call).await;
+        Vec::new()
     }
 
     fn warnings(&self, stream: &StreamName) -> Vec<String> {
@@ -287,6 +300,10 @@ impl AdService {
 
     /// Fills a break from the stream's ad server, if it has one. After a failure the stream plays on.
     async fn fill(&self, stream: &StreamName, one: &AdBreak) -> Option<AdBreak> {
+        if self.context.cluster.role() == Role::Relay {
+            self.have_origin_fill(stream, one).await;
+            return None;
+        }
         let (now, length_ms) = (self.context.clock.now(), (one.end().0 - one.start) / 1_000);
         let config = self.context.config();
         let own = config.first_for::<Ads>(stream)?;

@@ -139,6 +139,10 @@ impl List for Record {
         warnings
     }
 
+    fn for_owner(&self) -> Option<Self> {
+        Some(self.clone())
+    }
+
     fn streams(&self) -> Selection<'_> {
         Selection::matching(&self.streams)
     }

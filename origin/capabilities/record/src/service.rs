@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use axum::Router;
+use headwater_cluster::id::NodeId;
+use headwater_context::calls::CallKind;
 use headwater_context::meeting::Events;
 use headwater_context::{Capability, Context};
 use headwater_http::api::Api;
@@ -45,6 +47,14 @@ impl Capability for RecordService {
 
     async fn run(self: Arc<Self>) {
         Arc::clone(&self.0).run().await;
+    }
+
+    fn calls(&self) -> &'static [CallKind] {
+        &[CallKind::RecordingUpload]
+    }
+
+    async fn answer_node(&self, from: NodeId, _: CallKind, call: &[u8]) -> Vec<u8> {
+        self.0.answer(from, call).await
     }
 
     fn warnings(&self, stream: &StreamName) -> Vec<String> {

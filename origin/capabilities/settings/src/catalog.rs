@@ -10,6 +10,7 @@ use headwater_cluster::state::POLICY_BYTES_MAX;
 use headwater_cluster::view::View;
 use headwater_config::json::{self, Values};
 use headwater_config::{Entry, Tree};
+use headwater_context::meeting::Loan;
 
 use crate::SettingsError;
 use crate::record::{self, PAGES, PAGES_MAX, Record};
@@ -51,14 +52,33 @@ impl Stored {
         stored
     }
 
+    /// An origin has checked it, so this node's file need not allow what it reaches.
+    pub(crate) fn lent(loan: &Loan, file: &Tree) -> Self {
+        let mut stored = Self {
+            section: loan.section.clone(),
+            id: loan.id.as_str().into(),
+            revision: 0,
+            rank: (0, 0),
+            values: String::new(),
+            entry: None,
+            problem: None,
+        };
+        stored.problem = stored.parse(Some(loan.values.clone()), file).err();
+        stored
+    }
+
     fn take(&mut self, values: Option<Values>, file: &Tree) -> Result<(), String> {
+        self.parse(values, file)?.fits(file)
+    }
+
+    fn parse(&mut self, values: Option<Values>, file: &Tree) -> Result<&dyn Entry, String> {
         let values = values.ok_or("it is damaged: store it again, or delete it")?;
         let list = file.list_named(&self.section).ok_or("this release has no such section")?;
         let mut entry = list.example();
         json::read(&mut *entry, &values)
             .map_err(|why| format!("this release cannot read it: {why}"))?;
         self.values = serde_json::Value::Object(values).to_string();
-        self.entry.insert(entry).fits(file)
+        Ok(&**self.entry.insert(entry))
     }
 
     /// Empty if it is unreadable.

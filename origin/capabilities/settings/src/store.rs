@@ -7,6 +7,7 @@ use bytes::Bytes;
 use headwater_access::StoredAccess;
 use headwater_cluster::cluster::Cluster;
 use headwater_config::{Entry, Schema, Tree};
+use headwater_context::meeting::{Borrower, Loan};
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::catalog::{self, Catalog, Stored};
@@ -41,6 +42,8 @@ pub struct Store {
     catalog: Mutex<Catalog>,
     /// The value of the token key that is in force.
     token_key: Mutex<Option<Bytes>>,
+    /// On a relay: what its origin has lent it for its streams.
+    lent: Mutex<Vec<Arc<Stored>>>,
 }
 
 impl Store {
@@ -51,6 +54,7 @@ impl Store {
             catalog: Catalog::new(file).into(),
             node: OnceLock::new(),
             token_key: Mutex::default(),
+            lent: Mutex::default(),
         })
     }
 
@@ -133,12 +137,44 @@ impl Store {
             |section| file.list_named(section).is_none_or(|list| list.traits().protects);
         let is_incomplete = !is_whole
             || left_out.any(|stored| stored.entry.is_none() && may_protect(&stored.section));
-        let tree = Arc::new(merge(&file, &sections));
+        let tree = Arc::new(merge(&file, &with_lent(sections, &self.lent.lock())));
         InForce {
             access: StoredAccess { cluster_key, is_incomplete, ..tree.stored_access() },
             tree,
         }
     }
+}
+
+impl Borrower for Store {
+    fn borrow_only(&self, loans: Vec<Loan>) {
+        let file = self.file();
+        let lent: Vec<_> = loans.iter().map(|loan| Arc::new(Stored::lent(loan, &file))).collect();
+        for stored in &lent {
+            if let Stored { section, id, problem: Some(problem), .. } = &**stored {
+                tracing::error!(section, %id, problem, "an origin's setting is not in force on this relay");
+            }
+        }
+        *self.lent.lock() = lent;
+        self.catalog.lock().is_changed = true;
+        if let Ok(node) = self.node() {
+            node.apply_stored();
+        }
+    }
+}
+
+/// Lent entries come first in their sections, since they are in the order of the origin.
+fn with_lent(mut sections: Vec<Vec<Arc<Stored>>>, lent: &[Arc<Stored>]) -> Vec<Vec<Arc<Stored>>> {
+    // Backwards, since a section may come in several runs.
+    for of_section in lent.chunk_by(|one, other| one.section == other.section).rev() {
+        let is_same = |entries: &&mut Vec<Arc<Stored>>| {
+            entries.first().is_some_and(|first| first.section == of_section[0].section)
+        };
+        match sections.iter_mut().find(is_same) {
+            Some(entries) => drop(entries.splice(..0, of_section.iter().cloned())),
+            None => sections.push(of_section.to_vec()),
+        }
+    }
+    sections
 }
 
 fn merge(file: &Tree, sections: &[Vec<Arc<Stored>>]) -> Tree {

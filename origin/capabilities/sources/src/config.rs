@@ -81,6 +81,8 @@ section! {
         from: Option<RemoteUrl> = None;
         /// "always", or "watched": only while the stream has viewers.
         when: When = When::Always;
+        /// The region whose relays pull it, if any there take publishers. Otherwise an origin does.
+        region: Option<String> = None;
         /// The bearer token for WHEP.
         token: Option<Secret> = None;
         /// The SHA-256 of the one certificate to trust, for a server whose own is self-signed.
@@ -113,6 +115,8 @@ impl List for Pull {
         self.stream.as_ref().ok_or("`stream` is missing")?;
         let from = self.from.as_ref().ok_or("`from` is missing")?;
         check_fingerprint(self.fingerprint.as_deref())?;
+        let region = self.region.as_deref().map(headwater_cluster::id::Region::parse);
+        region.transpose().map_err(|error| format!("`region`: {error}"))?;
         match from.protocol() {
             RemoteProtocol::Whip => {
                 Err("WHIP only sends: a source needs whep:// or wheps://".into())
@@ -124,6 +128,10 @@ impl List for Pull {
     fn conflict(&self, other: &Self) -> Option<String> {
         let stream = self.stream.as_ref().filter(|_| self.stream == other.stream)?;
         Some(format!("{stream} has a source already"))
+    }
+
+    fn for_owner(&self) -> Option<Self> {
+        Some(self.clone())
     }
 
     fn streams(&self) -> Selection<'_> {
@@ -150,6 +158,10 @@ impl List for Push {
             }
             _ => Ok(()),
         }
+    }
+
+    fn for_owner(&self) -> Option<Self> {
+        Some(self.clone())
     }
 
     fn streams(&self) -> Selection<'_> {

@@ -17,7 +17,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use headwater_cluster::command::Role;
 use headwater_context::calls::CallKind;
 use headwater_context::meeting::Scenes;
 use headwater_context::stream_rules::{Rules, StreamRules};
@@ -52,11 +51,10 @@ impl Capability for Sports {
 
     /// Ends with the cluster.
     async fn run(self: Arc<Self>) {
-        let is_origin = self.context.cluster.role() == Role::Origin;
         tokio::select! {
             () = self.follow() => {}
             () = self.follow_releases() => {}
-            () = state_copies::keep(&self.context), if is_origin => {}
+            () = state_copies::keep(&self.context), if self.context.may_own() => {}
         }
     }
 

@@ -144,6 +144,11 @@ pub trait List: Section + Plain + Default + Clone + PartialEq {
         None
     }
 
+    /// What a relay gets of one, from an origin's file or stored, while it owns a stream that it matches.
+    fn for_owner(&self) -> Option<Self> {
+        None
+    }
+
     /// Checks that a stored one reaches no further into a node's machine than its file allows.
     ///
     /// # Errors

@@ -1,6 +1,7 @@
 //! Entries of repeated sections that the cluster stores. In a [`Tree`] they follow those of the file.
 
 use std::any::Any;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use headwater_access::PatternIndex;
@@ -13,6 +14,7 @@ use crate::{AnyList, Findings, List, Schema, Section, Selection, Tree, check};
 pub trait Entry: Section + Plain {
     fn selection(&self) -> Selection<'_>;
     fn relay_part(&self) -> Option<Box<dyn Entry>>;
+    fn owner_part(&self) -> Option<Box<dyn Entry>>;
     fn conflict_with(&self, other: &dyn Entry) -> Option<String>;
     fn warnings_of_replacing(&self, old: &dyn Entry) -> Vec<String>;
     fn validate_alone(&self, warnings: &mut Vec<String>) -> Result<(), String>;
@@ -27,6 +29,10 @@ impl<T: List> Entry for T {
 
     fn relay_part(&self) -> Option<Box<dyn Entry>> {
         Some(Box::new(self.for_relays()?))
+    }
+
+    fn owner_part(&self) -> Option<Box<dyn Entry>> {
+        Some(Box::new(self.for_owner()?))
     }
 
     fn conflict_with(&self, other: &dyn Entry) -> Option<String> {
@@ -116,7 +122,29 @@ impl Tree {
         found
     }
 
-    /// The first of those.
+    /// What the owner of these streams needs of all lists, in order, each with its id.
+    pub fn for_owner_of(&self, streams: &[StreamName]) -> Vec<(String, Box<dyn Entry>)> {
+        let mut needed = Vec::new();
+        for list in self.lists().into_iter().filter(|list| list.example().owner_part().is_some()) {
+            let part = self.stored.get(&Any::type_id(&*list.example() as &dyn Any));
+            let entries = list.entries();
+            let in_file = part.map_or(entries.len(), |part| part.start);
+            let mut positions = BTreeSet::new();
+            for stream in streams {
+                let stored = part.into_iter().flat_map(|part| part.index.candidates(stream));
+                let matches = |position: &usize| entries[*position].selection().includes(stream);
+                positions.extend((0..in_file).chain(stored).filter(matches));
+            }
+            for position in positions {
+                let id = part.and_then(|part| part.ids.get(position.checked_sub(part.start)?));
+                let id = id.map_or_else(|| file_id(position), ToString::to_string);
+                needed.extend(entries[position].owner_part().map(|entry| (id, entry)));
+            }
+        }
+        needed
+    }
+
+    /// The first section that matches a stream.
     pub fn first_for<T: List>(&self, stream: &StreamName) -> Option<&T> {
         self.all_for(stream).first().map(|(_, section)| *section)
     }

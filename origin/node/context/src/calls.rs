@@ -22,7 +22,7 @@ macro_rules! call_kinds {
             const ALL: &[Self] = &[$(Self::$kind),+];
         }
 
-        $(const _: () = assert!($byte.is_ascii_uppercase(), "JSON never begins with a capital");)+
+        $(const _: () = assert!($byte.is_ascii_alphabetic(), "a JSON object begins with no letter");)+
     };
 }
 
@@ -43,6 +43,10 @@ call_kinds! {
     ClusterHistory = b'G',
     /// Asks for a node's history of a stream, whose name follows.
     StreamHistory = b'H',
+    /// A relay has its origin claim a stream, or lend it settings. JSON follows.
+    RelayOwner = b'I',
+    /// A relay tells its origin that it uploads a recording, or has done so. JSON follows.
+    RecordingUpload = b'J',
     /// Asks for a content key, or for the end of a clear broadcast. JSON follows.
     ContentKey = b'K',
     /// Asks an origin about the streams that it owns. JSON follows.
@@ -73,6 +77,10 @@ call_kinds! {
     Loads = b'X',
     /// Asks for a node's figures of one step of the history. Its number follows, big-endian.
     HistoryStep = b'Y',
+    /// A relay has its origin fill an ad break. JSON follows.
+    FillAdBreak = b'a',
+    /// A relay has its origin change a stream's shared value. JSON follows.
+    StreamValue = b'v',
 }
 
 impl CallKind {

@@ -13,6 +13,8 @@ mod metric_help;
 pub mod metrics;
 pub mod own_changes;
 pub mod problems;
+pub mod relay_owners;
+pub mod relay_values;
 pub mod restarts;
 pub mod shared_map;
 pub mod stream_rules;

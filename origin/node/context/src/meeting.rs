@@ -5,14 +5,30 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use headwater_cluster::id::NodeId;
+use headwater_config::json::Values;
 use headwater_media::{SessionId, StreamName, WallTime};
 use headwater_relay::wire::Load;
 use headwater_sfu::Sfu;
 use http::HeaderMap;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// The SFU, while WebRTC is enabled. Keeping the result would delay the node's shutdown.
 pub type CurrentSfu = Arc<dyn Fn() -> Option<Arc<Sfu>> + Send + Sync>;
+
+/// A section that an origin lends to the relay that owns a stream, with its secrets.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Loan {
+    pub section: String,
+    pub id: String,
+    pub values: Values,
+}
+
+/// A relay's configuration in force.
+pub trait Borrower: Send + Sync {
+    /// Puts these in force, in place of all earlier ones. May block.
+    fn borrow_only(&self, loans: Vec<Loan>);
+}
 
 /// Names a receiver of events by its URL.
 pub type ReceiverId = String;

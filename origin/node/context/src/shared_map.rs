@@ -15,6 +15,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::value::{RawValue, to_raw_value};
 
+use crate::relay_values;
+
 const SHARDS: u32 = 64;
 /// Unreadable values that are remembered as logged. At the limit, all are logged again.
 const LOGGED_MAX: usize = 4_096;
@@ -80,6 +82,10 @@ impl<T: Serialize + DeserializeOwned> SharedMap<T> {
         Self { prefix, values: PhantomData }
     }
 
+    pub(crate) fn prefix(&self) -> &'static str {
+        self.prefix
+    }
+
     pub fn get(&self, view: &View, stream: &StreamName) -> Result<Option<T>, Unreadable> {
         let name = self.shard_name(stream);
         Shard::read(&name, view.shared(&name))?.get(stream.as_str())
@@ -100,6 +106,9 @@ impl<T: Serialize + DeserializeOwned> SharedMap<T> {
         stream: &StreamName,
         mut change: impl FnMut(&mut Option<T>) -> R,
     ) -> Result<R, ChangeError> {
+        if cluster.view().borrow().is_trusted(cluster.node()) {
+            return Box::pin(relay_values::change(self, cluster, stream, change)).await;
+        }
         self.change_shard(cluster, stream, |shard| shard.change(stream, &mut change)).await
     }
 
@@ -162,6 +171,10 @@ impl<T: Serialize + DeserializeOwned> Shard<T> {
     fn get(&self, stream: &str) -> Result<Option<T>, Unreadable> {
         let value = self.stored.get(stream).map(|json| serde_json::from_str(json.get()));
         value.transpose().map_err(|error| self.unreadable(stream, error))
+    }
+
+    pub(crate) fn text_of(&self, stream: &StreamName) -> Option<String> {
+        self.stored.get(stream.as_str()).map(|json| json.get().to_owned())
     }
 
     /// The values that can be read. The others are logged.

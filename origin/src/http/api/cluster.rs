@@ -32,7 +32,7 @@ use crate::http::Site;
 
 /// Carries `[cluster] join_secret` or `relay_secret`.
 pub(crate) const SECRET_HEADER: &str = "headwater-join-secret";
-const NODE: Parameter<String> = Parameter::new(
+pub(super) const NODE: Parameter<String> = Parameter::new(
     "node",
     "The node's id or name, if unambiguous; `id:NUMBER` always selects by id",
 );
@@ -90,6 +90,8 @@ struct Status {
     leader_region: Option<String>,
     /// What is risky about where the origins stand, such as a region that the majority needs.
     layout_warnings: Vec<String>,
+    /// The relays that have the right to own streams.
+    trusted_relays: Vec<u64>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -133,6 +135,7 @@ async fn status(site: Arc<Site>, call: Call) -> Result<Json<Status>, Problem> {
     let may_have_older =
         app.cluster.role() == Role::Origin && !view.requires_version(COMMAND_VERSION);
     let older = if may_have_older { app.cluster.origins_maybe_older() } else { Vec::new() };
+    let trusted = view.nodes().map(|node| node.info.id).filter(|node| view.is_trusted(*node));
     Ok(Json(Status {
         cluster,
         room_faults: room_faults(&site, call.is_operator()),
@@ -141,6 +144,7 @@ async fn status(site: Arc<Site>, call: Call) -> Result<Json<Status>, Problem> {
         wrong_clocks: app.cluster.wrong_clocks(),
         tls_problems: site.tls_problems(),
         leader_region: view.leader_region().map(str::to_owned),
+        trusted_relays: trusted.map(|node| node.0).collect(),
         layout_warnings: app.cluster.layout_warnings(),
     }))
 }
@@ -156,6 +160,9 @@ struct TokenRequest {
     role: Option<String>,
     /// The joining origin's name. A dead origin of that name is removed.
     replaces: Option<String>,
+    /// It admits only a relay, which has the right to own streams.
+    #[serde(default)]
+    trusted: bool,
 }
 
 /// The token is not stored, and cannot be shown again.
@@ -180,7 +187,12 @@ async fn join_token(
     let admitted = admitted.ok_or_else(|| {
         wrong("the secret is neither this origin's [cluster] join_secret nor its relay_secret")
     })?;
-    let (role, lifetime, replaces) = token_request(call.body().await?)?;
+    let request = call.body().await?;
+    let is_trusted = request.trusted;
+    let (role, lifetime, replaces) = token_request(request)?;
+    if admitted == Role::Relay && is_trusted {
+        return Err(wrong("[cluster] relay_secret gives no right to own streams"));
+    }
     if admitted == Role::Relay && role != Role::Relay {
         return Err(wrong("[cluster] relay_secret admits only relays"));
     }
@@ -197,7 +209,11 @@ async fn join_token(
     if let Some(name) = replaces.filter(|_| role == Role::Origin) {
         remove_predecessor(&site, &name).await?;
     }
-    let token = app.cluster.join_token(role, lifetime).await.map_err(|error| match error {
+    let token = match is_trusted {
+        true => app.cluster.trusted_join_token(lifetime).await,
+        false => app.cluster.join_token(role, lifetime).await,
+    };
+    let token = token.map_err(|error| match error {
         TokenError::Propose(error) => proposal_problem(&error),
         TokenError::Refused(refusal) => refused(&refusal),
         other => failed(other.to_string()),
@@ -242,10 +258,12 @@ fn role_of_secret(keys: &ClusterSection, given: &[u8]) -> Option<Role> {
 
 /// Parses the requested role and lifetime.
 fn token_request(request: TokenRequest) -> Result<(Role, Duration, Option<String>), Problem> {
-    let role = request
-        .role
-        .as_deref()
-        .map_or(Some(NodeRole::Origin), |role| NodeRole::read(Input::Text(role)));
+    if request.trusted && request.role.as_deref() == Some("origin") {
+        return Err(invalid("trusted: is for relays, since every origin may own streams"));
+    }
+    let default = if request.trusted { NodeRole::Relay } else { NodeRole::Origin };
+    let role =
+        request.role.as_deref().map_or(Some(default), |role| NodeRole::read(Input::Text(role)));
     let role = role.ok_or_else(|| invalid(format!("role: expected {}", NodeRole::allowed())))?;
     let lifetime = request.expires.as_deref().map_or(Some(TOKEN_LIFETIME), |expires| {
         Duration::read(Input::Text(expires)).filter(|lifetime| !lifetime.is_zero())
@@ -293,7 +311,7 @@ async fn remove(site: Arc<Site>, call: Call) -> Result<Option<Json<Removed>>, Pr
 }
 
 /// Resolves the node id or name in the path.
-fn node_in_path(site: &Site, call: &Call) -> Result<NodeId, Problem> {
+pub(super) fn node_in_path(site: &Site, call: &Call) -> Result<NodeId, Problem> {
     let text = call.name("node").map_err(|_| no_such_node("with that name"))?;
     let view = site.app.cluster.view().borrow().clone();
     find(&view, &text)

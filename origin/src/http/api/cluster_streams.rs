@@ -8,7 +8,7 @@ use headwater_cluster::id::NodeId;
 use headwater_context::Capability;
 use headwater_context::calls::CallKind;
 use headwater_context::gather::{self, Gathered, gather};
-use headwater_context::versions::other_origins;
+use headwater_context::relay_owners::other_owners;
 use headwater_http::api::{Call, Json, Scope};
 use headwater_http::{Problem, errors};
 use headwater_media::StreamName;
@@ -38,7 +38,7 @@ struct ClusterStreamList {
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
 struct StreamSummary {
     name: String,
-    /// The origin that owns it.
+    /// The node that owns it.
     node: String,
     /// `unknown` if that origin did not answer.
     #[schemars(extend("enum" = ["live", "waiting", "ended", "unknown"]))]
@@ -153,7 +153,7 @@ async fn list(site: Arc<Site>, _: Call) -> Result<Json<ClusterStreamList>, Probl
     let view = cluster.view().borrow().clone();
     let (own, Gathered { answers, unreachable }) = tokio::join!(
         summaries(&site),
-        gather::<Vec<StreamSummary>>(cluster, other_origins(cluster), &call)
+        gather::<Vec<StreamSummary>>(cluster, other_owners(cluster), &call)
     );
     let mut known = HashMap::new();
     for (node, summaries) in answers.into_iter().chain([(site.context.node_name(), own)]) {

@@ -9,6 +9,7 @@ use headwater_cluster::command::{NodeState, Role};
 use headwater_cluster::id::NodeId;
 use headwater_context::Context;
 use headwater_context::calls::CallKind;
+use headwater_context::relay_owners::other_owners;
 use headwater_http::api::Call;
 use headwater_http::{Problem, errors, params};
 use headwater_media::SessionId;
@@ -91,7 +92,7 @@ async fn obey(
     }
 }
 
-/// A client's session names its node. One that does not, such as a source's, is at an origin.
+/// A client's session names its node. One that does not, such as a source's, is at an owner.
 async fn end_elsewhere(context: &Context, session: SessionId) -> Outcome {
     let (cluster, view) = (&context.cluster, context.cluster.view().borrow().clone());
     let named = view.nodes().find(|node| session.is_of_node(node.info.id.0));
@@ -99,12 +100,12 @@ async fn end_elsewhere(context: &Context, session: SessionId) -> Outcome {
     if let Some(down) = named.filter(|node| node.state() == NodeState::Down) {
         return Outcome::Failed(format!("the node {} is down or cut off", down.info.name));
     }
-    let is_named = named.is_some();
+    let (is_named, owners) = (named.is_some(), other_owners(cluster));
     let running = view.nodes().filter(|node| node.state() != NodeState::Down);
     let others = running.map(|node| &node.info).filter(|node| node.id != cluster.node());
     let candidates = others.filter(|node| match is_named {
         true => session.is_of_node(node.id.0),
-        false => node.role == Role::Origin,
+        false => owners.contains(node),
     });
     let mut calls = Vec::new();
     for node in candidates {

@@ -13,6 +13,7 @@ mod removal;
 mod sessions;
 mod streams;
 mod thumbnail;
+mod trust;
 mod view;
 
 use std::sync::Arc;
@@ -39,6 +40,7 @@ pub(super) fn add(site: &Arc<Site>, api: &mut Api) {
         sessions::add,
         cluster::add,
         leader_region::add,
+        trust::add,
         cluster_streams::add,
         access::add,
     ] {

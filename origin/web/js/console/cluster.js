@@ -56,6 +56,7 @@ async function endDrain(node) {
 function nodeRow(node) {
   const state = stateOf(node);
   const faults = session.cluster.room_faults.filter((fault) => fault.node === node.id);
+  const isTrusted = session.cluster.trusted_relays.includes(node.id);
   const control =
     node.state === 'draining'
       ? rowButton('End drain', `of ${node.name}`, () => endDrain(node))
@@ -63,7 +64,12 @@ function nodeRow(node) {
   return row(
     String(node.id),
     [h('span', { class: 'name' }, node.name), note([node.address, node.id === session.cluster.this && ' · this node'])],
-    [capitalized(node.role), node.leader && ', leader', node.role === 'origin' && !node.voter && ', no vote'],
+    [
+      capitalized(node.role),
+      node.leader && ', leader',
+      node.role === 'origin' && !node.voter && ', no vote',
+      isTrusted && ', trusted',
+    ],
     node.region,
     h(
       'div',
@@ -72,7 +78,7 @@ function nodeRow(node) {
       node.error && note(node.error, 'bad'),
       faults.map(({ fault }) => note(fault, 'bad')),
     ),
-    node.role === 'origin' ? count(node.streams) : '–',
+    node.role === 'origin' || isTrusted ? count(node.streams) : '–',
     actions(mayManage() && node.state !== 'down' && control),
   );
 }
@@ -88,12 +94,16 @@ export function clusterView() {
     render(
       list,
       cluster.warning && banner('warn', cluster.warning),
+      cluster.layout_warnings.map((warning) => note(capitalized(warning), 'warn')),
       table('Nodes', ['Node', 'Role', 'Region', 'State', 'Streams', ''], cluster.nodes.map(nodeRow)),
       loadTable(cluster.nodes, loads),
     );
   }
   const content = [
-    pageHead('Cluster', 'Origins take publishers and keep the settings. Relays only serve viewers.'),
+    pageHead(
+      'Cluster',
+      'Origins take publishers and keep the settings. Relays serve viewers, and trusted ones may take publishers too.',
+    ),
     h('div', { class: 'card pad' }, drawing),
     list,
   ];

@@ -72,6 +72,8 @@ export interface Cluster {
   tls_problems?: string[];
   nodes: Member[];
   room_faults: { node: number; fault: string }[];
+  trusted_relays: number[];
+  layout_warnings: string[];
 }
 
 export interface StreamSummary {

@@ -13,9 +13,10 @@ use super::bidders::Auction;
 use super::net::{Conditions, Net, Process, Raft};
 use super::node::SimNode;
 use super::publisher::Session;
+use super::relays::{RELAYS, Relays};
 use super::world::World;
 use super::{Options, Rng, bidders};
-use headwater_cluster::command::{Command, NodeState};
+use headwater_cluster::command::{Command, NodeState, Role};
 use headwater_cluster::id::{Incarnation, NodeId};
 use headwater_cluster::raft::PeerAddress;
 
@@ -45,6 +46,7 @@ pub(super) struct Report {
     transfers: u64,
     memberships: u64,
     pub(super) bids: usize,
+    pub(super) claims_of_relays: usize,
 }
 
 impl Report {
@@ -60,6 +62,7 @@ impl Report {
         self.transfers += other.transfers;
         self.memberships += other.memberships;
         self.bids += other.bids;
+        self.claims_of_relays += other.claims_of_relays;
     }
 }
 
@@ -73,6 +76,7 @@ struct Chaos {
     heal_at: Option<Instant>,
     /// Each node's newest.
     auctions: BTreeMap<NodeId, Arc<Auction>>,
+    relays: Relays,
     report: Report,
 }
 
@@ -87,8 +91,13 @@ pub(super) async fn run(seed: u64, mut options: Options) -> Result<Report, Strin
     options.deaths |= seed % 4 == 3;
     let count = if rng.permille(200) { 5 } else { 3 };
     let net = Net::new(rng.fork());
-    let nodes =
+    let mut nodes: BTreeMap<_, _> =
         (1..=count).map(NodeId).map(|id| (id, SimNode::new(id, rng.fork(), options))).collect();
+    let relays =
+        Relays((count + 1..=count + RELAYS).filter(|_| options.relays).map(NodeId).collect());
+    for id in &relays.0 {
+        nodes.entry(*id).or_insert(SimNode::new(*id, rng.fork(), options)).role = Role::Relay;
+    }
     let world = Arc::new(World {
         ledger: Mutex::default(),
         net,
@@ -102,6 +111,7 @@ pub(super) async fn run(seed: u64, mut options: Options) -> Result<Report, Strin
         down: BTreeMap::new(),
         heal_at: None,
         auctions: BTreeMap::new(),
+        relays,
         report: Report::default(),
     };
     let result = chaos.run().await;
@@ -117,7 +127,11 @@ pub(super) async fn run(seed: u64, mut options: Options) -> Result<Report, Strin
     result?;
     let mut ledger = world.ledger.lock();
     ledger.finish()?;
+    if chaos.relays.never_trusted().is_some_and(|relay| ledger.epochs_of(relay) > 0) {
+        return Err("a relay has owned a stream without the right".into());
+    }
     let mut report = chaos.report;
+    report.claims_of_relays = chaos.relays.0.iter().map(|relay| ledger.epochs_of(*relay)).sum();
     (report.claims, report.groups, report.states) = ledger.counts();
     report.calls = ledger.calls.values().map(|calls| calls.len() as u64).sum();
     report.snapshots = world.net.snapshots();
@@ -131,13 +145,17 @@ impl Chaos {
             self.start(*id).await?;
         }
         let first = self.world.nodes.lock()[&NodeId(1)].running.as_ref().map(|r| r.raft.clone());
-        let members: BTreeMap<_, _> = ids.iter().map(|id| (*id, PeerAddress::default())).collect();
+        let origins = ids.iter().filter(|id| !self.relays.0.contains(id));
+        let members: BTreeMap<_, _> = origins.map(|id| (*id, PeerAddress::default())).collect();
         if let Some(raft) = first {
             raft.initialize(members).await.map_err(|e| e.to_string())?;
         }
         for step in 0..STEPS {
             if step > 12 {
                 self.faults(&ids).await?;
+            }
+            if self.options.relays && step % 20 == 15 {
+                self.attend_to_relays(800);
             }
             if self.rng.permille(140) {
                 self.session();
@@ -153,6 +171,13 @@ impl Chaos {
         let bids = &self.world.ledger.lock().bids;
         self.report.bids = bids.len();
         self.auctions.values().try_for_each(|auction| bidders::check(auction, bids))
+    }
+
+    fn attend_to_relays(&mut self, trusted_permille: u64) {
+        if let Some(leader) = self.leader() {
+            self.relays.feed_from(&leader);
+        }
+        self.relays.trust(&self.world, trusted_permille, self.rng.fork());
     }
 
     async fn start(&mut self, id: NodeId) -> Result<(), String> {
@@ -251,6 +276,9 @@ impl Chaos {
                     return Err(format!("{} cannot be claimed again", stream(n)));
                 }
                 self.set_voters(ids.iter().copied().collect());
+                if self.options.relays {
+                    self.attend_to_relays(1_000);
+                }
                 for (at, process) in self.world.running().into_iter().enumerate() {
                     let incarnation = Incarnation(process.1);
                     self.propose_state(process, process.0, incarnation, NodeState::Up);
@@ -441,7 +469,7 @@ impl Chaos {
     /// Transfers leadership to a random node.
     fn transfer_leadership(&mut self, ids: &[NodeId]) {
         let to = self.any(ids);
-        if let Some(raft) = self.leader() {
+        if let Some(raft) = self.leader().filter(|_| !self.relays.0.contains(&to)) {
             self.report.transfers += 1;
             tokio::spawn(async move {
                 let _ = raft.trigger().transfer_leader(to).await;
@@ -450,7 +478,8 @@ impl Chaos {
     }
 
     /// Changes the voters; the other nodes become learners.
-    fn set_voters(&mut self, voters: BTreeSet<NodeId>) {
+    fn set_voters(&mut self, mut voters: BTreeSet<NodeId>) {
+        voters.retain(|id| !self.relays.0.contains(id));
         if let Some(raft) = self.leader() {
             self.report.memberships += 1;
             tokio::spawn(async move {

@@ -7,6 +7,7 @@ use headwater_media::id::{Epoch, GroupSeq, SessionId, StreamName};
 
 use super::linear::{self, Call};
 use headwater_cluster::command::Grant;
+use headwater_cluster::id::NodeId;
 use headwater_cluster::state::Owner;
 use headwater_cluster::view::View;
 
@@ -146,6 +147,11 @@ impl Ledger {
             linear::check(calls).map_err(|what| format!("{stream}: not linearizable: {what}"))?;
         }
         Ok(())
+    }
+
+    /// How many epochs this node has owned.
+    pub(super) fn epochs_of(&self, node: NodeId) -> usize {
+        self.owners.values().filter(|(owner, ..)| owner.node == node).count()
     }
 
     pub(super) fn counts(&self) -> (u64, u64, u64) {

@@ -41,6 +41,7 @@ pub(super) struct Running {
 /// A node.
 pub(super) struct SimNode {
     pub(super) id: NodeId,
+    pub(super) role: Role,
     pub(super) disk: SimDisk,
     /// Survives crashes, and is incremented at each start.
     pub(super) incarnation: Incarnation,
@@ -57,6 +58,7 @@ impl SimNode {
     pub(super) fn new(id: NodeId, mut rng: Rng, options: Options) -> Self {
         Self {
             id,
+            role: Role::Origin,
             disk: SimDisk::new(id, rng.fork(), options),
             incarnation: Incarnation(0),
             running: None,
@@ -75,7 +77,7 @@ impl SimNode {
         NodeInfo {
             id: self.id,
             name: NodeName::parse(&format!("sim-{}", self.id)).unwrap(),
-            role: Role::Origin,
+            role: self.role,
             region: Region::parse("sim").unwrap(),
             address: String::new(),
             http: vec![],

@@ -70,8 +70,10 @@ pub enum ClaimError {
     /// The cluster is full.
     #[error("the cluster has as many streams as it may have ({0})")]
     TooManyStreams(u32),
-    /// This node is a relay. Contains the names and publishing addresses of the origins.
-    #[error("this node is a relay, and relays take no publishers: publish at an origin ({0})")]
+    /// This node is a relay without the offer or the right. Contains the names and publishing addresses of the origins.
+    #[error(
+        "this node is a relay, and relays take no publishers by default: publish at an origin ({0})"
+    )]
     Relay(String),
     /// This node is draining, was declared dead, or was removed.
     #[error("this node takes no publishers: {0}")]

@@ -9,7 +9,7 @@ use futures_util::stream::FuturesUnordered;
 use headwater_cluster::cluster::Fault;
 use headwater_cluster::command::{Cut, NodeState, Role};
 use headwater_cluster::id::NodeId;
-use headwater_cluster::state::{Publisher, StreamRecord};
+use headwater_cluster::state::{NodeRecord, Publisher, StreamRecord};
 use headwater_cluster::view::View;
 use headwater_live::ingest::{InheritedTiming, RECONNECT_GROUPS_MAX};
 use headwater_media::{Epoch, GroupSeq, StreamName, Track, TrackName};
@@ -32,6 +32,7 @@ const TAKEOVER_TIMEOUT: Duration = Duration::from_millis(300);
 /// the connections must be reopened first, so this limit does not apply.
 const QUORUM_TIMEOUT: Duration = Duration::from_millis(300);
 const SHORT_PAUSE: Duration = Duration::from_secs(2);
+const NEIGHBOURS_ASKED_MAX: usize = 4;
 
 /// Where the tracks of the previous epoch end.
 fn cuts_of(record: &StreamRecord) -> &[Cut] {
@@ -56,6 +57,20 @@ fn origins(view: &View) -> Vec<NodeId> {
     let alive = view.nodes().filter(|node| node.state() != NodeState::Down);
     let origins = alive.filter(|node| node.info.role == Role::Origin);
     origins.map(|node| node.info.id).collect()
+}
+
+/// The origins, and for a relay some neighbours, since no origin may have a stream of their region.
+fn holders(view: &View, this: NodeId) -> Vec<NodeId> {
+    let own = view.node(this).filter(|node| node.info.role == Role::Relay);
+    let is_neighbour = |node: &&NodeRecord| {
+        let is_near = own.is_some_and(|own| own.info.region == node.info.region);
+        is_near
+            && node.info.role == Role::Relay
+            && node.info.id != this
+            && node.state() != NodeState::Down
+    };
+    let neighbours = view.nodes().filter(is_neighbour).take(NEIGHBOURS_ASKED_MAX);
+    neighbours.map(|node| node.info.id).chain(origins(view)).collect()
 }
 
 impl Bridge {
@@ -224,7 +239,7 @@ impl Bridge {
         let missing = cuts_of(record)
             .iter()
             .filter(|cut| matches!(self.cut(name, cut), CutOutcome::Missing(_)));
-        let others = origins(&view);
+        let others = holders(&view, self.cluster.node());
         let filling = join_all(missing.map(|cut| self.fill_from_any(name, cut, &others)));
         if tokio::time::timeout(self.allowing_for_distance(TAKEOVER_TIMEOUT), filling)
             .await
@@ -262,7 +277,7 @@ impl Bridge {
         // The first video frame is the best time reference.
         wanted.sort_by_key(|(track, _)| *track != TrackName::video());
         let me = self.cluster.node();
-        let others = origins(view).into_iter().filter(|node| *node != me);
+        let others = holders(view, me).into_iter().filter(|node| *node != me);
         let requests: FuturesUnordered<_> =
             others.map(|node| self.fetch_timeline_from(node, name, &wanted)).collect();
         let mut timelines = requests.filter_map(std::future::ready);

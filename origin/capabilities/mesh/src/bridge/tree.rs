@@ -42,6 +42,10 @@ fn node(record: &NodeRecord) -> Node {
 
 /// How long the same detours are offered: each may take a second to fail.
 const DETOUR_MICROS: i64 = 5_000_000;
+const NEIGHBOUR_DETOURS_MAX: usize = 2;
+/// How long a relay's stream starves before a neighbour asks other regions for it. By then the
+/// cluster knows if the relay died.
+const ABROAD_AFTER_MICROS: i64 = 2_000_000;
 
 /// The current topology and the plans cached for it.
 pub(super) struct Tree {
@@ -59,6 +63,8 @@ pub(super) struct Tree {
     topology: Topology,
     /// The owner and this node's parents, by stream.
     plans: HashMap<StreamName, (NodeId, Option<Parents>)>,
+    /// The neighbours whose streams starve here: since when, and when that was last seen.
+    starving: HashMap<NodeId, (WallTime, WallTime)>,
 }
 
 impl Tree {
@@ -72,6 +78,7 @@ impl Tree {
             links: Links::default(),
             config: 0,
             index: 0,
+            starving: HashMap::new(),
             nodes: Vec::new(),
             down_at: None,
             topology,
@@ -137,7 +144,11 @@ impl Tree {
         {
             return *parents;
         }
-        let parents = self.topology.plan(stream, owner.0).parents(self.me.0);
+        let mut parents = self.topology.plan(stream, owner.0).parents(self.me.0);
+        if let Some(parents) = parents.as_mut().filter(|_| self.is_relay_nearby(owner)) {
+            // Or the relay's death would draw the next owner's stream to another region and back.
+            parents.second.take_if(|second| !self.is_nearby(*second));
+        }
         if self.plans.len() >= PLANS_MAX {
             self.plans.clear();
         }
@@ -146,10 +157,46 @@ impl Tree {
     }
 
     /// See [`Plan::detours`](headwater_relay::plan::Plan::detours).
-    pub(super) fn detours(&self, stream: &StreamName, owner: NodeId, now: WallTime) -> Vec<u64> {
+    /// A relay's stream is first looked for in its own region.
+    pub(super) fn detours(
+        &mut self,
+        stream: &StreamName,
+        owner: NodeId,
+        now: WallTime,
+    ) -> Vec<u64> {
         // Rotate, because the detours may be partitioned too.
         let turn = usize::try_from(now.0 / DETOUR_MICROS).unwrap_or_default();
-        self.topology.plan(stream, owner.0).detours(self.me.0, turn)
+        let planned = self.topology.plan(stream, owner.0).detours(self.me.0, turn);
+        if !self.is_relay_nearby(owner) {
+            return planned;
+        }
+        let usable = self.nodes.iter().filter(|node| node.usable).map(|node| node.id);
+        let others = usable.filter(|node| ![self.me.0, owner.0].contains(node));
+        let mut detours: Vec<_> = others.filter(|node| self.is_nearby(*node)).collect();
+        let skipped = turn % detours.len().max(1);
+        detours.rotate_left(skipped);
+        detours.truncate(NEIGHBOUR_DETOURS_MAX);
+        self.starving.retain(|_, (_, seen)| now.micros_since(*seen) < DETOUR_MICROS);
+        let (since, seen) = self.starving.entry(owner).or_insert((now, now));
+        *seen = now;
+        if now.micros_since(*since) >= ABROAD_AFTER_MICROS {
+            detours.extend(planned);
+        }
+        detours
+    }
+
+    fn node(&self, id: u64) -> Option<&Node> {
+        self.nodes.iter().find(|node| node.id == id)
+    }
+
+    /// Whether `other` is in this node's region.
+    fn is_nearby(&self, other: u64) -> bool {
+        let pair = self.node(self.me.0).zip(self.node(other));
+        pair.is_some_and(|(me, other)| me.region == other.region)
+    }
+
+    fn is_relay_nearby(&self, other: NodeId) -> bool {
+        self.node(other.0).is_some_and(|node| node.role == Role::Relay) && self.is_nearby(other.0)
     }
 
     /// Whether this node may keep `parent` regardless of the plan.
@@ -185,5 +232,37 @@ mod tests {
         assert!(tree.is_rejoining(&[node(1, false), node(2, false)], at(6_000)));
         assert!(tree.is_rejoining(&[node(1, false), node(2, true)], at(6_999)));
         assert!(!tree.is_rejoining(&[node(1, true), node(2, true)], at(7_000)));
+    }
+
+    #[test]
+    fn the_way_around_a_relay_that_owns_a_stream_leaves_its_region_last() {
+        let nodes = [
+            (Role::Origin, "eu"),
+            (Role::Origin, "eu"),
+            (Role::Relay, "au"),
+            (Role::Relay, "au"),
+            (Role::Relay, "au"),
+        ];
+        let node = |(id, (role, region)): (u64, (Role, &str))| Node {
+            id,
+            role,
+            region: region.into(),
+            weight: 1_000,
+            usable: true,
+            draining: false,
+        };
+        let nodes: Vec<_> = (1..).zip(nodes).map(node).collect();
+        let topology = Topology::new(&nodes, Options::default());
+        let mut tree = Tree { nodes, topology, ..Tree::new(NodeId(4), TreeOverrides::default()) };
+        let stream = StreamName::parse("cam").unwrap();
+        assert_eq!(tree.detours(&stream, NodeId(3), WallTime(0)), [5]);
+        let later = tree.detours(&stream, NodeId(3), WallTime(ABROAD_AFTER_MICROS));
+        assert!(matches!(later[..], [5, 1 | 2]), "{later:?}");
+        assert_eq!(tree.detours(&stream, NodeId(3), WallTime(60_000_000)), [5]);
+
+        tree.nodes.pop();
+        tree.topology = Topology::new(&tree.nodes, Options::default());
+        let parents = tree.parents(&stream, NodeId(3)).unwrap();
+        assert_eq!((parents.first, parents.second), (3, None));
     }
 }

@@ -23,6 +23,7 @@ use tokio::sync::mpsc;
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
+use super::at_relay::AtRelay;
 use crate::bridge::Bridge;
 
 /// Maximum queued updates; a stream has one or two at a time.
@@ -63,6 +64,8 @@ pub struct Clustered {
     news: mpsc::Sender<PendingUpdate>,
     /// Set once the cluster bridge exists.
     bridge: OnceLock<Weak<Bridge>>,
+    /// Set on a relay that offers to own streams.
+    at_relay: OnceLock<Weak<AtRelay>>,
     pending: TaskTracker,
 }
 
@@ -71,13 +74,25 @@ impl Clustered {
     #[must_use]
     pub fn new(cluster: Cluster) -> (Self, NewsQueue) {
         let (news, queue) = mpsc::channel(UPDATES_MAX);
-        (Self { cluster, news, bridge: OnceLock::new(), pending: TaskTracker::new() }, queue)
+        let (bridge, at_relay, pending) = Default::default();
+        (Self { cluster, news, bridge, at_relay, pending }, queue)
     }
 
     /// Sets the cluster bridge, which completes a stream that this node takes over. Call it once.
     pub fn set_bridge(&self, bridge: &Arc<Bridge>) {
         // A node has only one cluster bridge.
         let _ = self.bridge.set(Arc::downgrade(bridge));
+    }
+
+    pub(super) fn set_relay(&self, at_relay: &Arc<AtRelay>) {
+        self.at_relay.get_or_init(|| Arc::downgrade(at_relay));
+    }
+
+    async fn claim_once(&self, request: ClaimRequest) -> Result<Grant, cluster::ClaimError> {
+        match self.at_relay.get().and_then(Weak::upgrade) {
+            Some(at_relay) => at_relay.claim(request).await,
+            None => self.cluster.claim(request).await,
+        }
     }
 
     /// Waits until the cluster has recorded that the publisher of epoch `left` has left: a claim
@@ -288,13 +303,13 @@ impl Ownership for Clustered {
             takeover,
             first_group,
         };
-        let mut claimed = self.cluster.claim(request.clone()).await;
+        let mut claimed = self.claim_once(request.clone()).await;
         if let Err(cluster::ClaimError::Refused(Refusal::Busy { owner })) = claimed
             && !is_fallback(ask.session)
             && (self.has_lost_to_fallback(&ask).await || self.is_silent(owner, &ask).await)
         {
             request.takeover = true;
-            claimed = self.cluster.claim(request).await;
+            claimed = self.claim_once(request).await;
         }
         let mut heritage = None;
         let answer = match claimed {
@@ -322,10 +337,17 @@ impl Ownership for Clustered {
     }
 
     fn takes_nobody(&self) -> Option<ClaimError> {
-        (self.cluster.role() == Role::Relay).then(|| {
-            let view = self.cluster.view().borrow().clone();
-            ClaimError::Relay(origins(&view))
-        })
+        if self.cluster.role() == Role::Origin {
+            return None;
+        }
+        let view = self.cluster.view().borrow().clone();
+        let lacks = match (self.at_relay.get().is_some(), view.is_trusted(self.cluster.node())) {
+            (true, true) => return None,
+            (true, false) => "; or let this one, by `headwater cluster trust` there",
+            (false, true) => "; or set [cluster] accept_publishers on this one",
+            (false, false) => "",
+        };
+        Some(ClaimError::Relay(origins(&view) + lacks))
     }
 
     fn is_elsewhere(&self, stream: &StreamName) -> bool {

@@ -1,6 +1,8 @@
 //! Delivers `recording.finished` at least once: keeps the cluster's notices current, and sends those
 //! that are due.
 
+mod relays;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -73,7 +75,7 @@ impl Absences {
             let is_down =
                 node.state() == NodeState::Down && self.0.get(&id).is_some_and(is_overdue);
             // A restored cluster may have given the id to a relay.
-            is_down || node.info.role == Role::Relay
+            is_down || node.info.role == Role::Relay && !view.is_trusted(id)
         })
     }
 }
@@ -115,7 +117,8 @@ impl Announcer {
         let is_uploader = |notice: &Notice| notice.uploaders.contains(&self.cluster.node());
         self.notices().get(key).is_some_and(is_uploader)
             || self.unkept.lock().contains(key)
-            || self.webhooks.receivers_of(EVENT, &key.0).is_empty()
+            // A relay does not know the origins' receivers.
+            || self.cluster.role() == Role::Origin && self.webhooks.receivers_of(EVENT, &key.0).is_empty()
     }
 
     /// Takes the news that a recording is over, and that this node has uploaded its share.
@@ -171,9 +174,12 @@ impl Announcer {
 
     /// Ends with the cluster.
     pub(super) async fn run(self: &Arc<Self>, uploads: impl Fn() -> Uploads) {
+        if self.cluster.role() == Role::Relay {
+            return self.report_uploads(uploads).await;
+        }
         let (mut views, mut absences) = (self.cluster.changes(), Absences::default());
         let mut senders = HashMap::<ReceiverId, AbortOnDropHandle<()>>::new();
-        while self.cluster.role() == Role::Origin {
+        loop {
             let (view, uploads) = (views.borrow_and_update().clone(), uploads());
             absences.update(&view, self.clock.now());
             self.unkept.lock().retain(|key| uploads.contains_key(key));
@@ -215,6 +221,7 @@ impl Announcer {
                 let is_due = notice.is_some_and(Notice::is_due) && uploading_to.is_none();
                 let facts = Facts {
                     this: self.cluster.node(),
+                    uploader: self.cluster.node(),
                     now,
                     uploading_to,
                     is_over: is_due || is_over(&view, key),

@@ -11,6 +11,7 @@ mod storages;
 use crate::UploadStatus;
 use crate::config::Recording;
 use crate::vod::Versions;
+use headwater_cluster::id::NodeId;
 use headwater_context::Context;
 use std::sync::Arc;
 use std::time::Duration;
@@ -108,6 +109,11 @@ impl Recordings {
     pub(crate) async fn run(self: Arc<Self>) {
         let announce = self.announcer.run(|| self.uploads());
         tokio::join!(owner::run(&self), retention::run(&self), self.archives.remember(), announce);
+    }
+
+    /// Takes a relay's report of its spool.
+    pub(crate) async fn answer(&self, relay: NodeId, call: &[u8]) -> Vec<u8> {
+        self.announcer.answer(relay, call).await
     }
 
     fn uploads(&self) -> Uploads {

@@ -28,7 +28,7 @@ pub(super) struct Notice {
     pub(super) id: RecordingId,
     /// The storage's location.
     to: String,
-    /// The origins that have some of the recording in their spool.
+    /// The nodes that have some of the recording in their spool.
     pub(super) uploaders: BTreeSet<NodeId>,
     /// When it was first over and uploaded, in microseconds since 1970.
     finished: Option<i64>,
@@ -40,7 +40,9 @@ pub(super) struct Notice {
 pub(super) struct Facts<'a> {
     pub(super) this: NodeId,
     pub(super) now: WallTime,
-    /// The storage's location, while this origin's spool has the recording.
+    /// This origin, or a relay that has told it of its spool.
+    pub(super) uploader: NodeId,
+    /// The storage's location, while the uploader's spool has the recording.
     pub(super) uploading_to: Option<&'a str>,
     /// Whether the recording can no longer grow.
     pub(super) is_over: bool,
@@ -74,13 +76,13 @@ impl Notice {
     }
 
     fn advance(&mut self, facts: &Facts<'_>) {
-        let Facts { this, is_gone, .. } = *facts;
+        let Facts { this, uploader, is_gone, .. } = *facts;
         let has_joined_or_left = match facts.uploading_to {
             Some(to) => {
                 to.clone_into(&mut self.to);
-                self.uploaders.insert(this)
+                self.uploaders.insert(uploader)
             }
-            None => self.uploaders.remove(&this),
+            None => self.uploaders.remove(&uploader),
         };
         if has_joined_or_left {
             self.receivers.extend(facts.receivers.iter().map(|id| (id.clone(), Some(this))));
@@ -178,6 +180,7 @@ mod tests {
             let receivers: Vec<_> = origin.receivers.iter().map(|id| id.to_string()).collect();
             let facts = Facts {
                 this: NodeId(origin.id),
+                uploader: NodeId(origin.id),
                 now: WallTime(origin.now),
                 uploading_to: origin.is_uploading.then_some("folder"),
                 is_over: origin.is_over,

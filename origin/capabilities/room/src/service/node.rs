@@ -141,11 +141,12 @@ impl Node for Surroundings {
         origins.map(|record| record.info.id.0).collect()
     }
 
-    /// The stream's owner, or its last one, so that the chat outlasts a broadcast.
+    /// The stream's owner, or its last one, so that the chat outlasts a broadcast. A relay hosts none.
     fn host_of(&self, room: &StreamName) -> Option<u64> {
         let view = self.context.cluster.view().borrow().clone();
         let is_up = |node: &NodeId| {
-            view.node(*node).is_some_and(|record| record.state() != NodeState::Down)
+            let origin = view.node(*node).filter(|record| record.info.role == Role::Origin);
+            origin.is_some_and(|record| record.state() != NodeState::Down)
         };
         let owner = view.stream(room).map(|record| record.claimant.node).filter(is_up);
         owner.map(|node| node.0).or_else(|| match view.requires_version(FIRST_REQUIRED_VERSION) {

@@ -81,6 +81,11 @@ impl List for Fallback {
         self.from.as_ref().map(drop).ok_or_else(|| "`from` is missing".into())
     }
 
+    /// The owner only stores the stream's format, and an origin shows the fallback.
+    fn for_owner(&self) -> Option<Self> {
+        Some(Self { from: None, ..self.clone() })
+    }
+
     fn streams(&self) -> Selection<'_> {
         Selection::matching(&self.streams)
     }

@@ -109,8 +109,10 @@ impl Capability for Fallbacks {
         if self.context.cluster.role() == Role::Origin {
             tokio::join!(
                 Supervisor::new(Arc::clone(&self)).run(),
-                sharing::run(&self.context, &self.library)
+                sharing::run(&self.context, Some(&self.library))
             );
+        } else if self.context.offers_to_own() {
+            sharing::run(&self.context, None).await;
         }
     }
 

@@ -1,4 +1,4 @@
-//! Stores the formats of the streams that this origin owns, and removes those of streams that have ended.
+//! Stores the formats of the streams that this node owns, and removes those of streams that have ended.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,8 +17,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// often, and every origin encodes each that is stored.
 const STEADY_INTERVALS: u32 = 5;
 
-/// Runs until it is dropped.
-pub(super) async fn run(context: &Context, library: &Arc<Library>) {
+/// Runs until it is dropped. A relay has no `library`.
+pub(super) async fn run(context: &Context, library: Option<&Arc<Library>>) {
     let (mut reloads, mut seen) = (context.reloads.clone(), HashMap::new());
     loop {
         let is_used = !reloads.borrow_and_update().list::<Fallback>().is_empty();
@@ -29,7 +29,9 @@ pub(super) async fn run(context: &Context, library: &Arc<Library>) {
                 break;
             }
         }
-        lacking::share(context, library).await;
+        if let Some(library) = library {
+            lacking::share(context, library).await;
+        }
         let has_formats = !FORMATS.readable(&context.cluster.view().borrow()).is_empty();
         if is_used || has_formats {
             tick::next(INTERVAL).await;
@@ -50,7 +52,8 @@ fn changes(
     for stream in context.streams.names().0 {
         let is_published =
             context.streams.silence(&stream).is_some() && !context.streams.is_on_fallback(&stream);
-        let is_needed = is_published && Fallback::of(&config, &stream).is_some();
+        let section = config.first_for::<Fallback>(&stream);
+        let is_needed = is_published && section.is_some_and(|section| section.enabled);
         let broadcast = context.streams.get(&stream).filter(|_| is_needed);
         let Some(format) = broadcast.as_ref().and_then(StreamFormat::of) else { continue };
         let same = before.remove(&stream).filter(|(known, _)| *known == format);

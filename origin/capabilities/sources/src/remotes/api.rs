@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use headwater_context::calls::CallKind;
 use headwater_context::gather::{self, Gathered, gather};
-use headwater_context::versions::other_origins;
+use headwater_context::relay_owners::other_owners;
 use headwater_http::Problem;
 use headwater_http::api::{Api, Call, Json, Parameter};
 use http::Method;
@@ -58,7 +58,7 @@ async fn list_all(sources: Arc<Sources>, call: Call) -> Result<Json<ClusterSourc
     let (cluster, stream) = (&sources.context.cluster, call.query_stream(&STREAM)?);
     let stream = stream.as_ref().map_or(&[][..], |stream| stream.as_str().as_bytes());
     let Gathered { mut answers, unreachable } =
-        gather(cluster, other_origins(cluster), &CallKind::ListRemotes.with_body(stream)).await;
+        gather(cluster, other_owners(cluster), &CallKind::ListRemotes.with_body(stream)).await;
     answers.push((sources.context.node_name(), sources.active(stream)));
     answers.sort_by(|(one, _), (other, _)| one.cmp(other));
     let rows = answers.into_iter().flat_map(|(node, all)| {

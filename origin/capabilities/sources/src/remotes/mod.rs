@@ -2,6 +2,7 @@
 #![allow(clippy::disallowed_methods, reason = "driver: reads the clock")]
 
 mod api;
+mod assign;
 mod connection;
 mod demand;
 mod dial;
@@ -32,7 +33,7 @@ use async_trait::async_trait;
 use futures_util::FutureExt as _;
 use headwater_cluster::command::Role;
 use headwater_cluster::id::NodeId;
-use headwater_config::{Tree, When};
+use headwater_config::{List, Tree, When};
 use headwater_context::calls::CallKind;
 use headwater_context::stream_rules::{Rule, Rules};
 use headwater_context::{Capability, Context};
@@ -45,7 +46,7 @@ use tokio_util::task::AbortOnDropHandle;
 use self::connection::{Connection, Denied, Direction, Remote, State};
 use self::dormancy::DormantMemory;
 pub(crate) use self::web::download;
-use crate::config::Pull;
+use crate::config::{Pull, Push};
 use crate::remote_url::RemoteProtocol;
 
 /// For connecting, and for a connection on which nothing moves.
@@ -109,7 +110,7 @@ impl Capability for Sources {
     }
 
     async fn run(self: Arc<Self>) {
-        tokio::join!(self.report_viewers(), self.follow());
+        tokio::join!(self.report_viewers(), self.follow(), assign::run(&self.context));
     }
 
     fn calls(&self) -> &'static [CallKind] {
@@ -165,20 +166,20 @@ impl Sources {
             (self.context.reloads.clone(), self.context.streams.watch());
         let (mut pulls, mut pushes, mut known) =
             (Tasks::new(), Tasks::new(), Arc::<Tree>::default());
-        while self.context.cluster.role() == Role::Origin {
+        while self.context.may_own() {
             let config = Arc::clone(&reloads.borrow_and_update());
             if !Arc::ptr_eq(&config, &known) && config.list::<Pull>() != known.list::<Pull>() {
                 self.always_pulled.store(dormancy::count(&config), Ordering::Relaxed);
-                self.run_only(
-                    &mut pulls,
-                    config.list().iter().filter_map(Remote::source).collect(),
-                );
+                let sections = &config.list()[self.first_in_force::<Pull>(&config)..];
+                self.run_only(&mut pulls, sections.iter().filter_map(Remote::source).collect());
             }
             let names = self.context.streams.names().0;
+            let first_target = self.first_in_force::<Push>(&config);
             let targets = names.iter().flat_map(|stream| {
                 config
                     .all_for(stream)
                     .into_iter()
+                    .filter(|(position, _)| *position >= first_target)
                     .filter_map(|(_, rule)| Remote::target(rule, stream))
             });
             self.run_only(&mut pushes, targets.collect());
@@ -187,6 +188,14 @@ impl Sources {
                 _ = reloads.changed() => {}
                 _ = streams.changed() => {}
             }
+        }
+    }
+
+    /// A relay connects to what its origin has lent it, and to nothing in its own file.
+    fn first_in_force<T: List>(&self, config: &Tree) -> usize {
+        match self.context.cluster.role() {
+            Role::Origin => 0,
+            Role::Relay => config.by_source::<T>().0.len(),
         }
     }
 

@@ -1,6 +1,6 @@
 //! Spreads sources over the origins, also again after one has restarted.
 //!
-//! Each stream has its own order of origins. The first takes a source over from a later one, but only once
+//! Each stream has its own order of origins, after the relays that it is given to. The first takes a source over from a later one, but only once
 //! it receives the media itself.
 
 use std::hash::{DefaultHasher, Hash, Hasher as _};
@@ -10,11 +10,12 @@ use std::time::Duration;
 use headwater_cluster::command::{NodeState, Role};
 use headwater_cluster::id::NodeId;
 use headwater_context::calls::CallKind;
+use headwater_context::relay_owners::source_relays;
 use headwater_media::{SessionId, StreamName};
 use serde::{Deserialize, Serialize};
 
 use super::connection::{Connection, Direction, State};
-use super::{Sources, srt};
+use super::{Sources, assign, srt};
 use crate::redundancy::on_air;
 
 /// An origin that has just started may soon stop again. Each source waits up to twice as long, so that
@@ -30,7 +31,7 @@ struct Move {
     is_now: bool,
 }
 
-fn hash(value: impl Hash) -> u64 {
+pub(super) fn hash(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     hasher.finish()
@@ -50,20 +51,25 @@ impl Connection {
 }
 
 impl Sources {
-    /// This node's place among the origins that can pull the stream.
+    /// This node's place among the nodes that can pull the stream.
     pub(super) fn rank(&self, stream: &StreamName) -> Option<u32> {
-        let mut nodes = self.pullers(stream);
-        nodes.sort_by_key(|node| hash((stream, node)));
-        nodes.iter().position(|node| *node == self.context.cluster.node()).map(|rank| rank as u32)
+        let nodes = self.pullers(stream);
+        let rank = nodes.iter().position(|node| *node == self.context.cluster.node())? as u32;
+        let view = self.context.cluster.view().borrow().clone();
+        Some(rank + u32::from(assign::is_pending(&self.context.config(), &view, stream)))
     }
 
+    /// In their order.
     pub(super) fn pullers(&self, stream: &StreamName) -> Vec<NodeId> {
         let view = self.context.cluster.view().borrow().clone();
-        let is_able = |node: &NodeId| {
-            let record = view.node(*node);
-            record.is_some_and(|it| it.state() == NodeState::Up && it.info.role == Role::Origin)
-        };
-        self.rules.entries().of(stream).map(|(node, _)| node).filter(is_able).collect()
+        let is_origin =
+            |node: &NodeId| view.node(*node).is_some_and(|it| it.info.role == Role::Origin);
+        let is_up = |node: &NodeId| view.node(*node).is_some_and(|it| it.state() == NodeState::Up);
+        let entries = self.rules.entries();
+        let mut origins: Vec<_> =
+            entries.of(stream).map(|(node, _)| node).filter(is_origin).collect();
+        origins.sort_by_key(|node| hash((stream, node)));
+        source_relays(&view, stream).into_iter().chain(origins).filter(is_up).collect()
     }
 
     /// The stream's session at another origin, if that should be this one's and has not been tried.

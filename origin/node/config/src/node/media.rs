@@ -136,6 +136,10 @@ impl List for Renditions {
         }
     }
 
+    fn for_owner(&self) -> Option<Self> {
+        Some(self.clone())
+    }
+
     fn streams(&self) -> Selection<'_> {
         Selection::matching(&self.streams)
     }

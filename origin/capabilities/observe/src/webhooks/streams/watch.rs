@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use headwater_cluster::command::Role;
 use headwater_cluster::state::StreamRecord;
 use headwater_cluster::view::View;
 use headwater_context::restarts::{Waits, is_left_by_restart};
@@ -25,7 +26,7 @@ impl StreamEvents {
         let (mut views, clock) = (self.cluster.changes(), self.webhooks.clock);
         let mut before = (views.borrow_and_update().clone(), clock.now());
         self.note_starts(None, &before);
-        let mut waits = Waits::default();
+        let (mut waits, mut was_leader) = (Waits::default(), self.cluster.is_leader());
         let mut checks = tokio::time::interval(CHECK_INTERVAL);
         checks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
@@ -42,7 +43,10 @@ impl StreamEvents {
             let now = (views.borrow_and_update().clone(), clock.now());
             if !self.webhooks.receivers.load().is_empty() {
                 self.note_ends(&before, &now);
-                self.note_starts(Some(&before), &now);
+                // The last leader may have died before it noted the start of a relay's stream.
+                let is_leader = self.cluster.is_leader();
+                let is_new_leader = !std::mem::replace(&mut was_leader, is_leader) && is_leader;
+                self.note_starts((!is_new_leader).then_some(&before), &now);
             }
             if is_check_due && self.unwritten.lock().is_empty() {
                 self.note_unseen_ends(&now, &mut waits);
@@ -55,9 +59,12 @@ impl StreamEvents {
         shows::end_of_show(record.session, self.is_own(record), self.webhooks.reconnect_window)
     }
 
+    /// The leader speaks for relays, which do not have the receivers.
     pub(super) fn is_own(&self, record: &StreamRecord) -> bool {
         let claimant = (record.claimant.node, record.claimant.incarnation);
+        let role = self.cluster.view().borrow().node(claimant.0).map(|node| node.info.role);
         claimant == (self.cluster.node(), self.cluster.incarnation())
+            || role == Some(Role::Relay) && self.cluster.is_leader()
     }
 
     fn is_on(&self, (view, at): &Moment, name: &StreamName) -> bool {

@@ -28,7 +28,7 @@ fn send_audio(context: &Context, publisher: &mut Publisher) {
 async fn assert_stored_once_there_is_room(node: &TestNode, is_stored: impl Fn() -> bool) {
     let library = Library::new(node.context.reloads.clone());
     node.fill_shared("other/", POLICIES_MAX as usize).await;
-    let mut sharing = Box::pin(run(&node.context, &library));
+    let mut sharing = Box::pin(run(&node.context, Some(&library)));
     assert!(timeout(2 * INTERVAL, &mut sharing).await.is_err());
     assert!(!is_stored());
     let stored = async {
@@ -81,7 +81,7 @@ async fn a_format_is_removed_at_its_streams_end_although_the_section_has_gone() 
     let stored = || FORMATS.get(&cluster.view().borrow(), &stream).unwrap();
 
     let library = Library::new(node.context.reloads.clone());
-    let mut sharing = Box::pin(run(&node.context, &library));
+    let mut sharing = Box::pin(run(&node.context, Some(&library)));
     assert!(timeout(INTERVAL / 2, &mut sharing).await.is_err());
     assert_eq!(stored(), format);
     let removed = async {
