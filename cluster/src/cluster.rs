@@ -69,7 +69,7 @@ use crate::claim::ClaimRequest;
 use crate::command::{Answer, Command, Grant, NodeState, Role};
 use crate::control::holder::Arrival;
 use crate::detect::{Detector, Health};
-use crate::endpoint::{Alpn, ConnectError, Endpoint, Inbound, Refused};
+use crate::endpoint::{Alpn, ConnectError, Endpoint, Inbound, Refused, TRANSCODE_ALPN};
 use crate::feed::wire::Leadership;
 use crate::id::{Incarnation, NodeId, WallTime};
 use crate::identity::{Identity, JoinToken, TokenHash};
@@ -361,10 +361,34 @@ impl Cluster {
     /// # Errors
     /// The node is unknown or unreachable, or another node answers.
     pub async fn connect_relay(&self, node: NodeId) -> Result<quinn::Connection, ConnectError> {
+        self.connect_for_media(node, Alpn::Relay.name().as_bytes()).await
+    }
+
+    /// Like [`Self::connect_relay`], to a node that is to transcode for this one.
+    ///
+    /// # Errors
+    /// The same, or the node runs an older release.
+    #[doc(hidden)]
+    pub async fn connect_transcode(&self, node: NodeId) -> Result<quinn::Connection, ConnectError> {
+        self.connect_for_media(node, TRANSCODE_ALPN).await
+    }
+
+    async fn connect_for_media(
+        &self,
+        node: NodeId,
+        alpn: &[u8],
+    ) -> Result<quinn::Connection, ConnectError> {
         let Some((endpoint, _)) = &self.inner.net else { return Err(ConnectError::Closed) };
         let found = self.inner.links.found_at(node);
         let address = found.unwrap_or_else(|| self.inner.address_of(node));
-        endpoint.connect(&address, Alpn::Relay, Some(node)).await
+        endpoint.connect_by_name(&address, alpn, Some(node), false).await
+    }
+
+    /// The queue of connections from nodes that want this one to transcode. Can be taken once.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn take_transcode_connections(&self) -> Option<mpsc::Receiver<Inbound>> {
+        self.inner.net.as_ref()?.0.take_transcode_queue()
     }
 
     /// The queue of inbound media connections. Can be taken once.

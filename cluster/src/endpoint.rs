@@ -1,10 +1,11 @@
-//! The QUIC endpoint between nodes: mutual TLS, with four protocols selected by ALPN.
+//! The QUIC endpoint between nodes: mutual TLS, with five protocols selected by ALPN.
 //!
 //! | ALPN | carries | open to |
 //! | --- | --- | --- |
 //! | `headwater-raft/1` | Raft's requests (`transport`) | origins |
 //! | `headwater-control/1` | proposals, progress, status, life cycle (`control`) | members |
 //! | `headwater-relay/1` | media between nodes (`headwater-relay`) | members |
+//! | `headwater-transcode/1` | video to a node that transcodes it, and back | members |
 //! | `headwater-join/1` | join requests (`control::join`) | any client with a token |
 //!
 //! A connection is handed out only after the peer's certificate is verified and `Admit` accepts it.
@@ -69,9 +70,13 @@ impl Alpn {
     }
 
     fn read(bytes: &[u8]) -> Option<Alpn> {
-        Alpn::ALL.into_iter().find(|alpn| alpn.name().as_bytes() == bytes)
+        let known = Alpn::ALL.into_iter().find(|alpn| alpn.name().as_bytes() == bytes);
+        known.or((bytes == TRANSCODE_ALPN).then_some(Alpn::Relay))
     }
 }
+
+/// It is admitted like [`Alpn::Relay`], and has a queue of its own.
+pub(crate) const TRANSCODE_ALPN: &[u8] = b"headwater-transcode/1";
 
 /// Decides whether to admit a node with a valid certificate.
 pub trait Admit: Send + Sync + 'static {
@@ -213,6 +218,7 @@ struct Inner {
     identity: Arc<Identity>,
     options: EndpointOptions,
     refused: Refused,
+    transcode_queue: parking_lot::Mutex<Option<mpsc::Receiver<Inbound>>>,
 }
 
 impl Endpoint {
@@ -222,7 +228,8 @@ impl Endpoint {
         options: EndpointOptions,
         admit: Arc<dyn Admit>,
     ) -> Result<(Endpoint, InboundQueues), OpenError> {
-        let alpns: Vec<&[u8]> = Alpn::ALL.iter().map(|alpn| alpn.name().as_bytes()).collect();
+        let alpns = Alpn::ALL.iter().map(|alpn| alpn.name().as_bytes());
+        let alpns: Vec<&[u8]> = alpns.chain([TRANSCODE_ALPN]).collect();
         let tls = server_config(&identity, &alpns)?;
         let crypto = QuicServerConfig::try_from(tls).map_err(failed)?;
         let mut server = quinn::ServerConfig::with_crypto(Arc::new(crypto));
@@ -231,7 +238,8 @@ impl Endpoint {
         server.max_incoming(options.strangers_max);
         let quic = bind(options.listen, server, identity.reset_key())
             .map_err(|source| OpenError::Listen { address: options.listen, source })?;
-        let inner = Inner { quic, identity, options, refused: Refused::default() };
+        let (refused, transcode_queue) = Default::default();
+        let inner = Inner { quic, identity, options, refused, transcode_queue };
         let endpoint = Endpoint { inner: Arc::new(inner) };
         let queues = accept::start(&endpoint, admit);
         Ok((endpoint, queues))
@@ -271,7 +279,22 @@ impl Endpoint {
         node: Option<NodeId>,
         detects_failures: bool,
     ) -> Result<quinn::Connection, ConnectError> {
-        let tls = client_config(&self.inner.identity, alpn.name().as_bytes(), node)?;
+        self.connect_by_name(address, alpn.name().as_bytes(), node, detects_failures).await
+    }
+
+    /// The queue of inbound connections with [`TRANSCODE_ALPN`]. Can be taken once.
+    pub(crate) fn take_transcode_queue(&self) -> Option<mpsc::Receiver<Inbound>> {
+        self.inner.transcode_queue.lock().take()
+    }
+
+    pub(crate) async fn connect_by_name(
+        &self,
+        address: &str,
+        alpn: &[u8],
+        node: Option<NodeId>,
+        detects_failures: bool,
+    ) -> Result<quinn::Connection, ConnectError> {
+        let tls = client_config(&self.inner.identity, alpn, node)?;
         let options = &self.inner.options;
         let client = client(tls, outbound_transport(options, detects_failures))?;
         let result = dial(&self.inner.quic, address, client, Some(self.node())).await;

@@ -16,6 +16,7 @@ use headwater_room::{Replica, RoomService};
 use headwater_settings::{SettingsService, Store};
 use headwater_sources::{Fallbacks, Sources, Standbys};
 use headwater_sports::Sports;
+use headwater_transcode::video::Transcoder;
 use headwater_webrtc::WebRtcService;
 
 use crate::app::App;
@@ -46,8 +47,13 @@ impl Capabilities {
         (store, ownership): (Arc<Store>, &Clustered),
     ) -> Self {
         let observer = Observer::new(context, app.probes());
-        let probes =
-            Probes { sfu: app.current_sfu(), tree: app.bridge.clone(), starts: observer.clone() };
+        let transcoder = Transcoder::new(crate::node::options::video(&context.startup));
+        let probes = Probes {
+            sfu: app.current_sfu(),
+            tree: app.bridge.clone(),
+            starts: observer.clone(),
+            transcoder,
+        };
         let placement = Placement::new(context, probes);
         let webrtc = WebRtcService::new(
             context,

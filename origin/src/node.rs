@@ -6,7 +6,7 @@ mod backend;
 mod cluster;
 mod drain;
 mod join;
-mod options;
+pub(crate) mod options;
 mod record;
 mod tls;
 
@@ -307,9 +307,9 @@ impl Node {
         background.spawn(sweep(Arc::clone(&app)));
         background.spawn(Clustered::run(app.cluster.clone(), app.streams.clone(), news));
         background.spawn(audio::resume_bridges(app.streams.clone(), app.bridges.clone()));
-        background.spawn(video::follow(
+        background.spawn(video::follow_with(
             app.streams.clone(),
-            video_options,
+            capabilities.placement.transcoders(),
             ladder_of,
             context.reloads.clone(),
         ));

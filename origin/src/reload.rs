@@ -22,6 +22,7 @@ const RELOADED: &[&str] = &[
     "cluster.join_secret",
     "cluster.redirect",
     "cluster.relay_secret",
+    "cluster.trust_relays",
     "limits.client_",
     "limits.memory_load",
     "limits.uplink_load",

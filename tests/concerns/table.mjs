@@ -27,7 +27,7 @@ export const CONCERNS = {
   'origin/capabilities/mesh/': 'drain fallback hops publisher relay-publishers cluster::',
   'origin/capabilities/observe/': 'fallback operations pages settings-outages',
   'origin/base/balancer/': 'placement',
-  'origin/capabilities/placement/': 'drain placement cluster::cache::',
+  'origin/capabilities/placement/': 'drain helpers placement cluster::cache::',
   'origin/capabilities/record/':
     'fallback record recorded resume rewind rewind-cluster settings-outages access::recordings::',
   'origin/capabilities/room/': 'match rooms cluster::rooms::',
@@ -40,7 +40,7 @@ export const CONCERNS = {
   'origin/base/system/': 'https-load operations renditions protocols::srt::',
   'origin/base/tls/': 'https-load tokens access::changes:: access::cluster:: access::tls::',
   'origin/protocols/transcode/':
-    'irregular fallback library recorded renditions cluster::renditions:: protocols::renditions::',
+    'irregular fallback helpers library recorded renditions cluster::renditions:: protocols::renditions::',
   'origin/capabilities/webrtc/': 'drain events firewall layers publisher renditions',
   'origin/protocols/whip/': 'layers loss matrix publisher static-screen',
   'origin/src/': 'access drain pages screens tutorial access:: cluster::guards::',

@@ -11,7 +11,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use super::{
     Admit, Alpn, Endpoint, HANDSHAKE_MAX, INBOUND_MAX, Inbound, InboundQueues, MEMBER_WINDOW,
-    Refused, peer_of, refusal_of, refuse,
+    Refused, TRANSCODE_ALPN, peer_of, refusal_of, refuse,
 };
 use crate::id::NodeId;
 use crate::identity::Refusal;
@@ -70,6 +70,7 @@ struct Acceptor {
     raft: mpsc::Sender<Inbound>,
     control: mpsc::Sender<Inbound>,
     relay: mpsc::Sender<Inbound>,
+    transcode: mpsc::Sender<Inbound>,
     join: mpsc::Sender<Inbound>,
 }
 
@@ -79,6 +80,8 @@ pub(super) fn start(endpoint: &Endpoint, admit: Arc<dyn Admit>) -> InboundQueues
     let (control, control_queue) = mpsc::channel(INBOUND_MAX);
     let (relay, relay_queue) = mpsc::channel(INBOUND_MAX);
     let (join, join_queue) = mpsc::channel(INBOUND_MAX);
+    let (transcode, transcode_queue) = mpsc::channel(INBOUND_MAX);
+    *endpoint.inner.transcode_queue.lock() = Some(transcode_queue);
     let acceptor = Arc::new(Acceptor {
         endpoint: endpoint.clone(),
         admit,
@@ -89,6 +92,7 @@ pub(super) fn start(endpoint: &Endpoint, admit: Arc<dyn Admit>) -> InboundQueues
         raft,
         control,
         relay,
+        transcode,
         join,
     });
     tokio::spawn(async move {
@@ -144,10 +148,12 @@ impl Acceptor {
     fn dispatch(&self, connection: quinn::Connection) {
         let refused = &self.endpoint.inner.refused;
         let address = connection.remote_address();
-        let alpn = connection
+        let protocol = connection
             .handshake_data()
             .and_then(|data| data.downcast::<quinn::crypto::rustls::HandshakeData>().ok())
-            .and_then(|data| Alpn::read(&data.protocol?));
+            .and_then(|data| data.protocol)
+            .unwrap_or_default();
+        let alpn = Alpn::read(&protocol);
         let peer = peer_of(&connection);
         let node = peer.map(|peer| peer.node);
         let admitted = match (alpn, &peer) {
@@ -181,6 +187,7 @@ impl Acceptor {
         let queue = match alpn {
             Alpn::Raft => &self.raft,
             Alpn::Control => &self.control,
+            Alpn::Relay if protocol == TRANSCODE_ALPN => &self.transcode,
             Alpn::Relay => &self.relay,
             Alpn::Join => &self.join,
         };

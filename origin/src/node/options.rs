@@ -100,7 +100,7 @@ pub(super) fn audio(config: &Tree) -> AudioOptions {
     }
 }
 
-pub(super) fn video(config: &Tree) -> VideoOptions {
+pub(crate) fn video(config: &Tree) -> VideoOptions {
     let mut options = VideoOptions::default();
     options.ffmpeg.clone_from(&config.transcode.ffmpeg);
     options.encoder = config.transcode.encoder.as_str().to_owned();

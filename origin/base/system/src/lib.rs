@@ -5,6 +5,7 @@
 #![doc(hidden)]
 
 pub mod buffers;
+pub mod cores;
 #[cfg(target_os = "linux")]
 pub mod linux;
 pub mod memory;

@@ -50,7 +50,7 @@ pub fn usable_bytes_under(root: &Path) -> Result<u64, MemoryError> {
     let memberships = read_if_present(&root.join("proc/self/cgroup"))?.unwrap_or_default();
     for hierarchy in &HIERARCHIES {
         // In a container the group's own folder may be missing, and the mount stands for it.
-        for group in hierarchy.own_group(&memberships).ancestors() {
+        for group in own_group(&memberships, hierarchy.controller).ancestors() {
             if let Some(limit) = hierarchy.limit_of(root, group)? {
                 lowest = lowest.min(limit);
             }
@@ -70,17 +70,17 @@ fn installed_bytes(root: &Path) -> Result<u64, MemoryError> {
     kibibytes.map(|count| count.saturating_mul(1_024)).ok_or(MemoryError::NoSize { file })
 }
 
-impl Hierarchy {
-    /// The process's group, relative to the mount. Each line of `memberships` is `ID:CONTROLLERS:PATH`.
-    fn own_group<'a>(&self, memberships: &'a str) -> &'a Path {
-        let path = memberships.lines().find_map(|line| {
-            let (_id, rest) = line.split_once(':')?;
-            let (controllers, path) = rest.split_once(':')?;
-            controllers.split(',').any(|name| name == self.controller).then_some(path)
-        });
-        Path::new(path.unwrap_or_default().trim_start_matches('/'))
-    }
+/// The process's group, relative to the mount. Each line of `memberships` is `ID:CONTROLLERS:PATH`.
+pub(crate) fn own_group<'a>(memberships: &'a str, controller: &str) -> &'a Path {
+    let path = memberships.lines().find_map(|line| {
+        let (_id, rest) = line.split_once(':')?;
+        let (controllers, path) = rest.split_once(':')?;
+        controllers.split(',').any(|name| name == controller).then_some(path)
+    });
+    Path::new(path.unwrap_or_default().trim_start_matches('/'))
+}
 
+impl Hierarchy {
     fn limit_of(&self, root: &Path, group: &Path) -> Result<Option<u64>, MemoryError> {
         let file = root.join(self.mount).join(group).join(self.limit_file);
         let Some(text) = read_if_present(&file)? else { return Ok(None) };

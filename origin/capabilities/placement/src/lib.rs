@@ -1,5 +1,6 @@
 //! Placement: nodes report their load, and one that is full, draining or far sends a new client to a
-//! better one. The choice itself is in `headwater-balancer`.
+//! better one. The choice itself is in `headwater-balancer`. One without spare cores gives a rendition
+//! to a node that has them.
 //!
 //! Internal to Headwater: only what the crate `headwater` re-exports is a stable API.
 #![doc(hidden)]
@@ -19,6 +20,7 @@ mod redirects;
 mod reports;
 #[cfg(test)]
 mod tests;
+mod transcoding;
 mod unmet;
 mod visit;
 
@@ -36,6 +38,8 @@ use headwater_http::api::Api;
 use headwater_http::server::Occupancy;
 use headwater_live::placer::Placer;
 use headwater_media::StreamName;
+use headwater_transcode::video::Transcoder;
+use headwater_transcode::video::helpers::Helpers;
 
 pub use self::config::SCHEMA;
 use self::exchange::Exchange;
@@ -44,20 +48,30 @@ use self::own_load::OwnLoad;
 pub use self::own_load::Probes;
 use self::peers::Peers;
 use self::redirects::Redirects;
+use self::transcoding::{Jobs, RegionHelpers};
 
 pub struct Placement {
     own: Arc<OwnLoad>,
     exchange: Arc<Exchange>,
     redirects: Arc<Redirects>,
+    helpers: Arc<RegionHelpers>,
+    jobs: Arc<Jobs>,
 }
 
 impl Placement {
     pub fn new(context: &Arc<Context>, probes: Probes) -> Arc<Self> {
+        let jobs = Arc::new(Jobs::new(context, &probes.transcoder));
         let own = Arc::new(OwnLoad::new(context, probes));
         let peers = Arc::new(Peers::new(context));
         let exchange = Arc::new(Exchange::new(context, &own, &peers));
         let redirects = Arc::new(Redirects::new(context, &own, &peers));
-        Arc::new(Self { own, exchange, redirects })
+        let helpers = Arc::new(RegionHelpers::new(context, &peers));
+        Arc::new(Self { own, exchange, redirects, helpers, jobs })
+    }
+
+    /// This node's transcoder, and the nodes that take what does not fit there.
+    pub fn transcoders(&self) -> (Arc<Transcoder>, Option<Arc<dyn Helpers>>) {
+        (Arc::clone(&self.jobs.transcoder), Some(self.helpers.clone()))
     }
 
     /// For the protocols whose clients may be sent on.
@@ -83,7 +97,7 @@ impl Capability for Placement {
     }
 
     async fn run(self: Arc<Self>) {
-        tokio::join!(self.own.run(), self.exchange.run(), self.redirects.run());
+        tokio::join!(self.own.run(), self.exchange.run(), self.redirects.run(), self.jobs.serve());
     }
 
     fn calls(&self) -> &'static [CallKind] {

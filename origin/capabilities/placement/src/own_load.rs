@@ -15,6 +15,7 @@ use headwater_hls::service::{viewer_bitrate, viewers};
 use headwater_http::server::Occupancy;
 use headwater_live::sessions::Role;
 use headwater_media::{StreamName, tick};
+use headwater_transcode::video::Transcoder;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -31,6 +32,7 @@ pub struct Probes {
     pub sfu: CurrentSfu,
     pub tree: Arc<dyn RelayTree>,
     pub starts: Arc<dyn StartObserver>,
+    pub transcoder: Arc<Transcoder>,
 }
 
 struct Http {
@@ -116,6 +118,9 @@ impl OwnLoad {
         let mut measured = self.measured.lock();
         measured.egress.note_sent(by_interface.max(by_viewers) as u64, duration);
         measured.cpu += CPU_SMOOTHING * (f64::from(host.cpu_permille) / 1_000.0 - measured.cpu);
+        let transcoder = &self.probes.transcoder;
+        transcoder.note_cpu(measured.cpu);
+        metrics::gauge!("headwater_unmet_transcoding_cores").set(transcoder.unmet_cores());
         measured.feeds_relays = has_relays && cluster.role() == NodeRole::Origin;
         measured.viewers = audiences.iter().map(|(viewers, _)| viewers).sum();
         measured.streams = most_watched.map(|(_, stream)| *stream).collect();
@@ -204,6 +209,9 @@ impl OwnLoad {
     /// What the other nodes are told now.
     pub(crate) fn advertise(&self) -> Advert {
         let vacancy = self.offer();
+        let is_helper = self.context.startup.transcode.for_others && !self.context.is_draining();
+        let transcoding =
+            is_helper.then(|| self.probes.transcoder.offer(Instant::now().into_std()));
         let mut measured = self.measured.lock();
         measured.advertised = vacancy;
         Advert {
@@ -211,6 +219,7 @@ impl OwnLoad {
             streams: measured.streams.clone(),
             admission: self.context.access.admission_id(),
             has_stated_url: !self.context.startup.cluster.http.is_empty(),
+            transcoding,
         }
     }
 

@@ -11,6 +11,7 @@ use headwater_cluster::id::NodeId;
 use headwater_cluster::view::View;
 use headwater_config::Tree;
 use headwater_context::Context;
+use headwater_transcode::video::helpers::Need;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
@@ -109,6 +110,15 @@ impl Peers {
         let has_url = |id| view.node(NodeId(id)).is_some_and(|node| !node.info.http.is_empty());
         let ranked = loads.balancer.rank(client, |member| suits(member) && has_url(member.id));
         ranked.into_iter().map(NodeId).collect()
+    }
+
+    /// The other nodes whose last report meets `need`.
+    pub(crate) fn offering(&self, need: &Need) -> Vec<NodeId> {
+        let loads = self.loads.lock();
+        let meets = |advert: &Advert| advert.transcoding.as_ref().is_some_and(|it| it.meets(need));
+        let offering = loads.overview.adverts.iter().filter(|(_, advert)| meets(advert));
+        let nodes = offering.map(|(node, _)| NodeId(*node));
+        nodes.filter(|node| *node != self.context.cluster.node()).collect()
     }
 
     /// In each region, the node with the lowest id of those that are up and report.

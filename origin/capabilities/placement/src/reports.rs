@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use headwater_balancer::{Distances, StreamKey, Vacancy};
+use headwater_transcode::video::helpers::Offer;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -17,6 +18,9 @@ pub(crate) struct Advert {
     pub(crate) admission: u32,
     /// Whether the operator has set `[cluster] http`.
     pub(crate) has_stated_url: bool,
+    /// With `[transcode] for_others`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) transcoding: Option<Offer>,
 }
 
 /// What a node uses of its machine.

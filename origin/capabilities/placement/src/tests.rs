@@ -45,8 +45,13 @@ impl Rig {
         let node = TestNode::start(&[SCHEMA], toml).await;
         node.apply_access_settings();
         let uplink = Arc::new(Uplink::default());
-        let probes =
-            Probes { sfu: Arc::new(|| None), tree: Arc::new(NoRelays), starts: uplink.clone() };
+        let transcoder = Transcoder::new(headwater_transcode::video::VideoOptions::default());
+        let probes = Probes {
+            sfu: Arc::new(|| None),
+            tree: Arc::new(NoRelays),
+            starts: uplink.clone(),
+            transcoder,
+        };
         let placement = Placement::new(&node.context, probes);
         Self { node, placement, uplink }
     }

@@ -188,10 +188,14 @@ async fn join_token(
         wrong("the secret is neither this origin's [cluster] join_secret nor its relay_secret")
     })?;
     let request = call.body().await?;
-    let is_trusted = request.trusted;
+    let is_by_trusted_secret =
+        admitted == Role::Relay && site.context.config().cluster.trust_relays;
+    let is_trusted = request.trusted || is_by_trusted_secret;
     let (role, lifetime, replaces) = token_request(request)?;
-    if admitted == Role::Relay && is_trusted {
-        return Err(wrong("[cluster] relay_secret gives no right to own streams"));
+    if admitted == Role::Relay && is_trusted && !is_by_trusted_secret {
+        return Err(wrong(
+            "[cluster] relay_secret gives no right to own streams without trust_relays",
+        ));
     }
     if admitted == Role::Relay && role != Role::Relay {
         return Err(wrong("[cluster] relay_secret admits only relays"));

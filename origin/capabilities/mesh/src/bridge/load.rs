@@ -1,7 +1,6 @@
 //! Measures this node's load, which is reported to children in each reply to a ping.
 #![allow(clippy::disallowed_methods, reason = "driver: measures rates")]
 
-use std::num::NonZeroUsize;
 use std::time::Instant;
 
 use headwater_relay::wire::Load;
@@ -19,7 +18,7 @@ pub(super) struct LoadMeter {
 
 impl LoadMeter {
     pub(super) fn new() -> Self {
-        Self::now(std::thread::available_parallelism().map_or(1, NonZeroUsize::get) as f64)
+        Self::now(headwater_system::cores::usable())
     }
 
     fn now(cores: f64) -> Self {

@@ -93,6 +93,9 @@ section! {
         /// Whether it also does so for requests that came through a proxy. Set it if each node has a
         /// proxy of its own and `http` names that, and never behind a cache.
         redirect_proxied: bool = false;
+        /// Whether relays that join by `relay_secret` get the right to own streams and to transcode. Set
+        /// it on the origins.
+        trust_relays: bool = false;
         /// Whether this relay offers to own streams: to take publishers, and the sources of its region.
         /// It also needs the right, which `headwater cluster trust` gives at an origin.
         accept_publishers: bool = false;

@@ -81,6 +81,9 @@ section! {
         encoder: EncoderName = EncoderName::built_in();
         /// The ffmpeg program, for its encoders and for video other than ordinary H.264 and VP8.
         ffmpeg: PathBuf = VideoOptions::default().ffmpeg;
+        /// Whether this node transcodes the renditions that do not fit at other nodes of its region with
+        /// the same encoder. A relay must also be trusted: `headwater cluster trust`.
+        for_others: bool = false;
     }
 }
 

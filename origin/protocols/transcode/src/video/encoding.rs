@@ -1,12 +1,10 @@
-//! A rendition's thread: scales and encodes raw frames, and writes them to the rendition's track.
+//! A rendition's thread: scales and encodes raw frames, and passes them to the rendition's track.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use bytes::Bytes;
-use headwater_live::streams::TranscodedWriter;
 use headwater_media::bus::FrameRef;
 use headwater_media::codec::{CodecError, h264, sei};
 use headwater_media::{Codec, ConfigVersion, Frame, GroupHeader, PlannedRendition, TrackConfig};
@@ -16,17 +14,17 @@ use tokio_util::sync::CancellationToken;
 use super::colors::Colors;
 use super::encoder::Encoder;
 use super::ffmpeg::IN_FLIGHT_MAX;
+use super::helpers::Piece;
 use super::ladder::Rung;
 use super::raw_frame::Scaler;
-use super::timing::TimedRawFrame;
+use super::timing::{Position, TimedRawFrame, position};
+use super::writing::{Encoded, Writing};
 use super::{TranscodeError, Transcoder};
 
 /// Minimum time from a keyframe to one that a viewer requested. Each costs all viewers bitrate.
 const KEYFRAME_SPACING_MICROS: i64 = 500_000;
 /// Failures in a row, without a frame, after which the rendition is given up.
 const FAILURES_MAX: u32 = 2;
-/// Polling interval while writing is paused until the node confirms that it owns the stream.
-const PAUSED_INTERVAL: Duration = Duration::from_millis(10);
 
 /// How the supervisor ends a rendition's thread.
 #[derive(Default)]
@@ -37,13 +35,44 @@ pub(super) struct Control {
     pub(super) cancel: CancellationToken,
 }
 
+/// Where encoded frames go.
+pub(super) enum Sink {
+    /// This node owns the stream.
+    Track(Arc<Writing>),
+    /// This node is a helper.
+    Owner(mpsc::Sender<Piece>),
+}
+
+impl Sink {
+    fn wants(&self, source: &GroupHeader) -> bool {
+        match self {
+            Self::Track(writing) => writing.writer.wants(source),
+            Self::Owner(_) => true,
+        }
+    }
+
+    async fn write(&self, encoded: Encoded) -> Result<(), TranscodeError> {
+        let owner = match self {
+            Self::Track(writing) => return writing.write(encoded).await,
+            Self::Owner(owner) => owner,
+        };
+        let group = encoded.header.map(|header| Piece::Group(header, encoded.source.index));
+        for piece in group.into_iter().chain([Piece::Frame(encoded.frame)]) {
+            owner.send(piece).await.map_err(|_| TranscodeError::NoOwner)?;
+        }
+        Ok(())
+    }
+}
+
 /// What a rendition's thread works with.
 pub(super) struct Setup {
     pub(super) transcoder: Arc<Transcoder>,
     pub(super) rung: Rung,
     /// See [`Rung::plan`].
     pub(super) first_version: ConfigVersion,
-    pub(super) writer: TranscodedWriter,
+    /// The first frame to encode. It lies within a group if the rendition has moved here.
+    pub(super) from: Position,
+    pub(super) sink: Sink,
     pub(super) keyframe_requests: watch::Receiver<u64>,
     pub(super) control: Arc<Control>,
 }
@@ -66,8 +95,6 @@ struct Encoding {
     session: Option<Session>,
     /// The source frame of the last raw frame, unless the rest of its group is skipped.
     previous: Option<FrameRef>,
-    /// The same for the last frame written.
-    written: Option<FrameRef>,
     last_keyframe_micros: i64,
     failures: u32,
 }
@@ -82,13 +109,11 @@ pub(super) async fn run(
         scaler: Scaler::default(),
         session: None,
         previous: None,
-        written: None,
         last_keyframe_micros: 0,
         failures: 0,
     };
     let cancel = encoding.setup.control.cancel.clone();
     let outcome = cancel.run_until_cancelled(encoding.run(raw_frames)).await;
-    encoding.end_group();
     outcome.unwrap_or(Ok(()))
 }
 
@@ -125,7 +150,9 @@ impl Encoding {
         let header = source.group.header();
         let follows = |it: FrameRef| (it.group.seq(), it.index + 1) == (header.seq, source.index);
         let continues = self.previous.take().is_some_and(follows);
-        if !(continues || is_first && self.setup.writer.wants(header)) {
+        let resumes = !is_first && position(&source) == self.setup.from;
+        let is_due = position(&source) >= self.setup.from;
+        if !(continues || resumes || is_first && is_due && self.setup.sink.wants(header)) {
             return Ok(());
         }
         if self.session.as_ref().is_none_or(|session| session.source != header.config) {
@@ -147,6 +174,7 @@ impl Encoding {
         }
         let (requests, micros) = (&mut self.setup.keyframe_requests, timed.pts.micros());
         let keyframe = is_first
+            || resumes
             || (micros - self.last_keyframe_micros >= KEYFRAME_SPACING_MICROS
                 && requests.has_changed().unwrap_or(false));
         if keyframe {
@@ -191,9 +219,6 @@ impl Encoding {
     }
 
     async fn write(&mut self, annex_b: &[u8]) -> Result<(), TranscodeError> {
-        while self.setup.writer.must_wait() {
-            tokio::time::sleep(PAUSED_INTERVAL).await;
-        }
         let Some(session) = &mut self.session else { return Ok(()) };
         let Some(timed) = session.in_flight.pop_front() else { return Ok(()) };
         let unit = session.units.annex_b(annex_b)?;
@@ -201,7 +226,8 @@ impl Encoding {
             let (version, codec) = (session.plan.version, Codec::H264(codec));
             session.config = Some(Arc::new(TrackConfig { version, codec, ..*session.source }));
         }
-        if timed.source.index == 0 {
+        let mut header = None;
+        if timed.source.index == 0 || position(&timed.source) == self.setup.from {
             let config = session.config.clone().filter(|_| unit.keyframe);
             let config = config
                 .ok_or(CodecError::Unsupported("an encoder that ignores keyframe requests"))?;
@@ -210,27 +236,14 @@ impl Encoding {
             let earlier =
                 timed.source.frame().map_or(0, |first| timed.pts.since(first.pts).micros());
             let wall = source.wall.plus_micros(earlier);
-            let header = GroupHeader { independent: true, config, wall, ..source.clone() };
-            self.end_group();
-            self.setup.writer.begin_group(header)?;
+            header = Some(GroupHeader { independent: true, config, wall, ..source.clone() });
         }
         let Some(&Frame { dts, duration, .. }) = timed.source.frame() else { return Ok(()) };
         let (pts, capture, keyframe) = (timed.pts, timed.capture, unit.keyframe);
         let payload = sei::with_caption_data(unit.payload, &timed.captions);
         let frame = Frame { pts, dts, duration, keyframe, capture, payload };
-        self.setup.writer.append_with(frame, timed.source.events())?;
-        (self.written, self.failures) = (Some(timed.source), 0);
+        self.setup.sink.write(Encoded { source: timed.source, header, frame }).await?;
+        self.failures = 0;
         Ok(())
-    }
-
-    /// Ends the open group; as a gap if it lacks frames.
-    fn end_group(&mut self) {
-        match self.written.take() {
-            Some(last) if last.group.final_len() == Some(last.index + 1) => {
-                self.setup.writer.end_group()
-            }
-            Some(_) => self.setup.writer.abort_group(),
-            None => {}
-        }
     }
 }

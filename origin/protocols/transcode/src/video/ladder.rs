@@ -6,6 +6,7 @@ use std::str::FromStr;
 
 use headwater_media::codec::{Resolution, h264};
 use headwater_media::{Codec, ConfigVersion, PlannedRendition, TrackConfig, TrackName};
+use serde::{Deserialize, Serialize};
 
 const LINES: RangeInclusive<u32> = 72..=2_160;
 const BITRATES: RangeInclusive<f64> = 30e3..=50e6;
@@ -33,6 +34,15 @@ pub struct Ladder {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Rung {
     /// The shorter side in pixels.
+    lines: u32,
+    bitrate: Option<u32>,
+    is_repair: bool,
+}
+
+/// A rung as a helper gets it.
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Rung")]
+pub(super) struct RungFields {
     lines: u32,
     bitrate: Option<u32>,
     is_repair: bool,

@@ -2,16 +2,22 @@
 //! WebRTC viewers that cannot play the source.
 //!
 //! The owner plans them (`supervisor`) and transcodes those that viewers request. One thread decodes
-//! the source (`decoding`), and one per rendition scales and encodes (`encoding`).
+//! the source (`decoding`), and one per rendition scales and encodes (`encoding`). A rendition that does
+//! not fit at the owner has those threads at another node (`elsewhere`, `for_others`).
 
+mod capacity;
 #[doc(hidden)]
 pub mod clip;
 mod colors;
 mod decoder;
 mod decoding;
+mod elsewhere;
 mod encoder;
 mod encoding;
 mod ffmpeg;
+mod for_others;
+#[doc(hidden)]
+pub mod helpers;
 mod ladder;
 mod nut;
 mod overload;
@@ -24,6 +30,7 @@ mod tests;
 mod thread;
 mod thumbnail;
 mod timing;
+mod writing;
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -37,7 +44,9 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 use tokio_util::task::AbortOnDropHandle;
 
+use self::capacity::Capacity;
 pub use self::ffmpeg::is_installed;
+use self::helpers::Helpers;
 pub use self::ladder::{Ladder, Rung, needs_repair};
 use self::overload::Overload;
 use self::supervisor::Supervisor;
@@ -90,20 +99,30 @@ enum TranscodeError {
     NeedsFfmpeg,
     #[error("the decoder has failed")]
     NoDecoder,
+    #[error("the node that transcodes it: {0}")]
+    Helper(String),
+    #[error("the stream's owner has ended the job")]
+    NoOwner,
+    #[error("its encoder has other parameters than the one before: use one version of ffmpeg")]
+    OtherParameters,
 }
 
 /// What all streams of a node share.
-struct Transcoder {
+#[doc(hidden)]
+pub struct Transcoder {
     options: VideoOptions,
     /// One for each running rendition.
     permits: Arc<Semaphore>,
+    capacity: Mutex<Capacity>,
     overload: Mutex<Overload>,
 }
 
 impl Transcoder {
-    fn new(options: VideoOptions) -> Arc<Self> {
+    #[must_use]
+    pub fn new(options: VideoOptions) -> Arc<Self> {
         let permits = Arc::new(Semaphore::new(options.renditions_max));
-        Arc::new(Self { options, permits, overload: Mutex::default() })
+        let capacity = Mutex::new(Capacity::new(headwater_system::cores::usable()));
+        Arc::new(Self { options, permits, capacity, overload: Mutex::default() })
     }
 }
 
@@ -139,9 +158,19 @@ pub async fn follow<T>(
     streams: Streams,
     options: VideoOptions,
     ladder_of: impl Fn(&StreamName) -> Ladder,
+    reloads: watch::Receiver<T>,
+) {
+    follow_with(streams, (Transcoder::new(options), None), ladder_of, reloads).await;
+}
+
+/// Like [`follow`], with the other nodes that take what does not fit here.
+#[doc(hidden)]
+pub async fn follow_with<T>(
+    streams: Streams,
+    (transcoder, helpers): (Arc<Transcoder>, Option<Arc<dyn Helpers>>),
+    ladder_of: impl Fn(&StreamName) -> Ladder,
     mut reloads: watch::Receiver<T>,
 ) {
-    let transcoder = Transcoder::new(options);
     let mut running: HashMap<StreamName, (TranscodedTracks, watch::Sender<Ladder>, _)> =
         HashMap::new();
     let mut changes = streams.watch();
@@ -158,6 +187,7 @@ pub async fn follow<T>(
                 tracks.clone(),
                 ladder.borrow().clone(),
             );
+            let supervisor = supervisor.with_helpers(helpers.clone());
             let task = AbortOnDropHandle::new(tokio::spawn(supervisor.run(ladders)));
             running.insert(name, (tracks, ladder, task));
         }

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 /// A rendition is overloaded if it has lagged for this long without catching up.
-const PATIENCE: Duration = Duration::from_secs(3);
+pub(super) const PATIENCE: Duration = Duration::from_secs(3);
 /// A lag that shrinks by this much is being caught up.
 const PROGRESS: Duration = Duration::from_millis(500);
 /// How long a report of a lagging rendition counts.

@@ -14,37 +14,29 @@ use headwater_media::{
     Broadcast, Codec, ConfigVersion, GroupSeq, MediaKind, PlannedRendition, RenditionProblem,
     Track, TrackConfig, TrackName,
 };
-use tokio::sync::{OwnedSemaphorePermit, mpsc, watch};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::decoding::{Decoding, SharedDecoding};
-use super::encoding::{self, Control, Setup};
+use self::placing::Placing;
+use self::running::{Rendition, Running};
+use super::capacity::Need;
+use super::decoding::SharedDecoding;
+use super::helpers::Helpers;
 use super::ladder::{Ladder, Rung};
-use super::overload::Lag;
-use super::{BUILT_IN_ENCODER, TranscodeError, Transcoder, decoder, ffmpeg, thread};
+use super::overload::PATIENCE;
+use super::writing::Writing;
+use super::{BUILT_IN_ENCODER, TranscodeError, Transcoder, decoder, ffmpeg};
+
+mod placing;
+mod running;
 
 /// How long a rendition with a problem is not offered: at first, and at most. The time doubles while
 /// the problem recurs, since each new try makes the other renditions lag.
 const SUSPENSION: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(480));
 /// A rendition lags if it is this far behind its source, and this many frames: decoders hold a few.
 const LAG_MIN: (Duration, u32) = (Duration::from_secs(1), 20);
-/// Raw frames that wait for a rendition's thread.
-const RAW_FRAMES_QUEUED: usize = 4;
-
-/// A rendition that is being transcoded. Dropping it stops its thread.
-struct Running {
-    rung: Rung,
-    control: Arc<Control>,
-    lag: Lag,
-    _permit: OwnedSemaphorePermit,
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        self.control.cancel.cancel();
-        metrics::gauge!("headwater_renditions").decrement(1.0);
-    }
-}
+/// After so many helpers in a row that gave no frame, the source is taken for the cause.
+const FRUITLESS_PLACES_MAX: u32 = 3;
 
 struct Suspension {
     problem: RenditionProblem,
@@ -62,8 +54,9 @@ pub(super) struct Supervisor {
     /// Named after the first group published here, so that no other owner's init section has the
     /// same name.
     first_version: Option<ConfigVersion>,
-    /// The source's configuration and its rungs, and whether they need an ffmpeg that is missing.
-    rungs: Option<(Arc<TrackConfig>, Vec<Rung>, bool)>,
+    /// The source's configuration and its rungs.
+    rungs: Option<(Arc<TrackConfig>, Vec<Rung>)>,
+    placing: Placing,
     running: HashMap<TrackName, Running>,
     problems: HashMap<TrackName, Suspension>,
     threads: JoinSet<(TrackName, Result<(), TranscodeError>)>,
@@ -78,6 +71,7 @@ impl Supervisor {
         ladder: Ladder,
     ) -> Self {
         Self {
+            placing: Placing::new(Arc::clone(&transcoder)),
             transcoder,
             broadcast,
             tracks,
@@ -92,6 +86,11 @@ impl Supervisor {
         }
     }
 
+    pub(super) fn with_helpers(mut self, helpers: Option<Arc<dyn Helpers>>) -> Self {
+        self.placing.helpers = helpers;
+        self
+    }
+
     /// Runs while this node owns the stream. The source's parts set the pace, or its groups if
     /// there is nothing to transcode.
     pub(super) async fn run(mut self, mut ladders: watch::Receiver<Ladder>) {
@@ -101,7 +100,7 @@ impl Supervisor {
             let source = self.broadcast.track(&TrackName::video());
             let (parts, groups) = source.as_ref().map(|it| (it.parts(), it.groups())).unzip();
             self.update(source.as_ref(), Instant::now());
-            let has_no_rungs = self.rungs.as_ref().is_some_and(|(_, rungs, _)| rungs.is_empty());
+            let has_no_rungs = self.rungs.as_ref().is_some_and(|(_, rungs)| rungs.is_empty());
             let mut pace = if has_no_rungs && self.running.is_empty() { groups } else { parts };
             tokio::select! {
                 Some(()) = changed(&mut pace) => {}
@@ -127,6 +126,7 @@ impl Supervisor {
 
     fn update(&mut self, source: Option<&Track>, now: Instant) {
         let Some(source) = source else {
+            self.placing.set_unmet(0);
             return self.broadcast.plan_renditions(self.without_source());
         };
         if source.is_finished() {
@@ -140,7 +140,8 @@ impl Supervisor {
         let first_version = *self.first_version.get_or_insert_with(first);
         self.problems.retain(|_, last| now < last.until + 2 * last.length);
         self.stop_overloaded(source, now);
-        let planned = self.plan(&newest.header().config, first_version, now);
+        let config = &newest.header().config;
+        let planned = self.plan(config, first_version, now);
         let requests = self.broadcast.rendition_requests(now);
         // Before a track is added: the plan tells transcoded tracks from published ones.
         let inherited = self.tracks.pending();
@@ -154,20 +155,29 @@ impl Supervisor {
             }
         }
         self.broadcast.plan_renditions(plans);
+        let is_watched = self.ladder.always || !requests.is_empty();
+        let mut unmet_millicores = 0;
         // Smallest first, in case of a limit.
         for (rung, plan) in planned.into_iter().rev() {
+            let need = || Need::of(&self.transcoder.options, config, plan.resolution);
+            // Viewers do not ask for what is not offered.
+            let is_missed = is_watched || self.problems.contains_key(&plan.name);
+            if is_missed && plan.problem == Some(RenditionProblem::Overloaded) {
+                unmet_millicores += need().millicores;
+            }
             let request = requests.iter().find(|request| request.name == plan.name);
             let is_wanted = request.is_some() || (self.ladder.always && plan.is_listed);
             if let Some(running) = self.running.get(&plan.name) {
                 running.control.is_idle.store(!is_wanted, Ordering::Relaxed);
             } else if is_wanted && plan.problem.is_none() {
                 let backlog = request.map_or(Duration::ZERO, |request| request.backlog);
-                if let Err(problem) = self.start(source, (rung, &plan.name), first_version, backlog)
-                {
+                let wanted = (rung, &plan.name, need());
+                if let Err(problem) = self.start(source, wanted, first_version, (backlog, now)) {
                     self.give_up(&plan.name, problem);
                 }
             }
         }
+        self.placing.set_unmet(unmet_millicores);
     }
 
     /// Stops all renditions. Returns the plan until their tracks are gone.
@@ -187,14 +197,15 @@ impl Supervisor {
     ) -> Vec<(Rung, PlannedRendition)> {
         let options = &self.transcoder.options;
         self.rungs.take_if(|(known, ..)| !Arc::ptr_eq(known, source));
-        let (_, rungs, lacks_ffmpeg) = self.rungs.get_or_insert_with(|| {
+        let (_, rungs) = self.rungs.get_or_insert_with(|| {
             let rungs = self.ladder.rungs_for(&source.codec, options.repair);
             let needs_ffmpeg =
                 options.encoder != BUILT_IN_ENCODER || decoder::needs_ffmpeg(&source.codec);
-            let lacks = needs_ffmpeg && !rungs.is_empty() && !ffmpeg::is_installed(&options.ffmpeg);
-            (Arc::clone(source), rungs, lacks)
+            self.placing.lacks_ffmpeg =
+                needs_ffmpeg && !rungs.is_empty() && !ffmpeg::is_installed(&options.ffmpeg);
+            (Arc::clone(source), rungs)
         });
-        let mut all: Vec<_> = self.running.values().map(|running| running.rung).collect();
+        let mut all: Vec<_> = self.running.values().map(|running| running.rendition.rung).collect();
         if !rungs.is_empty() && !has_simulcast(&self.broadcast) {
             all.extend(rungs.iter());
         } else if matches!(source.codec, Codec::Vp8(_)) {
@@ -214,7 +225,15 @@ impl Supervisor {
             let is_full = self.transcoder.permits.available_permits() == 0
                 && !self.running.contains_key(&plan.name);
             let problem = problem.or(is_full.then_some(RenditionProblem::Overloaded));
-            plan.problem = lacks_ffmpeg.then_some(RenditionProblem::NeedsFfmpeg).or(problem);
+            let lack = self.placing.lacks_ffmpeg.then_some(RenditionProblem::NeedsFfmpeg);
+            let has_helper = || {
+                let need = Need::of(options, source, plan.resolution);
+                let running = self.running.get(&plan.name);
+                let running = running.filter(|it| !it.control.cancel.is_cancelled());
+                running.and_then(Running::helper).or(self.placing.helper(&need, now)).is_some()
+            };
+            let has_failed = problem == Some(RenditionProblem::Failed);
+            plan.problem = lack.or(problem).filter(|_| has_failed || !has_helper());
             Some((rung, plan))
         };
         all.into_iter().filter_map(plan).take(RENDITIONS_MAX).collect()
@@ -223,15 +242,12 @@ impl Supervisor {
     fn start(
         &mut self,
         source: &Track,
-        (rung, name): (Rung, &TrackName),
+        (rung, name, need): (Rung, &TrackName, Need),
         first_version: ConfigVersion,
-        backlog: Duration,
+        (backlog, now): (Duration, Instant),
     ) -> Result<(), RenditionProblem> {
-        let permit = Arc::clone(&self.transcoder.permits).try_acquire_owned();
-        let permit = permit.map_err(|_| RenditionProblem::Overloaded)?;
-        let _span =
-            tracing::info_span!("transcode", stream = %self.broadcast.name(), rendition = %name)
-                .entered();
+        let place = self.placing.place(&need, now).ok_or(RenditionProblem::Overloaded)?;
+        let _span = self.span(name).entered();
         let writer = match self.tracks.open(name) {
             Ok(writer) => writer,
             Err(AddTrackError::Ended) => return Ok(()),
@@ -241,59 +257,104 @@ impl Supervisor {
             }
         };
         let track = self.broadcast.track(name).ok_or(RenditionProblem::Failed)?;
-        let (raw_frames, queued) = mpsc::channel(RAW_FRAMES_QUEUED);
-        let from = (source.clone(), first_group(source, &writer, backlog));
-        let decoding =
-            Decoding::new(Arc::clone(&self.transcoder), self.decoding.clone(), from, raw_frames);
-        // It logs its failure, and the renditions' threads end with it.
-        drop(thread::spawn("decode", decoding.run()));
-        let control = Arc::<Control>::default();
-        let setup = Setup {
-            transcoder: Arc::clone(&self.transcoder),
-            rung,
-            first_version,
-            writer,
-            keyframe_requests: track.keyframe_requests(),
-            control: Arc::clone(&control),
-        };
-        let encoded =
-            thread::spawn(&format!("encode-{}p", rung.lines()), encoding::run(setup, queued));
-        let own_name = name.clone();
-        self.threads.spawn(async move { (own_name, encoded.await) });
-        self.running
-            .insert(name.clone(), Running { rung, control, lag: Lag::default(), _permit: permit });
-        metrics::gauge!("headwater_renditions").increment(1.0);
-        tracing::info!("rendition started");
+        let from = (first_group(source, &writer, backlog), 0);
+        let rendition =
+            Rendition { rung, need, first_version, track, writing: Writing::new(writer) };
+        let running = Running::new(rendition, place, from);
+        tracing::info!(helper = running.helper(), "rendition started");
+        self.begin(name, running, source);
         Ok(())
     }
 
+    fn span(&self, name: &TrackName) -> tracing::Span {
+        tracing::info_span!("transcode", stream = %self.broadcast.name(), rendition = %name)
+    }
+
+    fn begin(&mut self, name: &TrackName, running: Running, source: &Track) {
+        let (own_name, outcome) = (name.clone(), running.begin(self, source));
+        self.threads.spawn(async move { (own_name, outcome.await) });
+        self.running.insert(name.clone(), running);
+    }
+
     fn stopped(&mut self, name: &TrackName, outcome: Result<(), TranscodeError>) {
-        self.running.remove(name);
-        self.tracks.close(name);
-        let stream = self.broadcast.name();
-        let has_source =
-            self.broadcast.track(&TrackName::video()).is_some_and(|it| !it.is_finished());
-        match outcome {
-            Err(error) if has_source => {
-                tracing::error!(%stream, rendition = %name, %error, "cannot transcode the rendition");
-                self.give_up(name, RenditionProblem::Failed);
+        let Some(running) = self.running.remove(name) else { return };
+        let _span = self.span(name).entered();
+        let source = self.broadcast.track(&TrackName::video()).filter(|it| !it.is_finished());
+        let problem = match (outcome, source) {
+            (Err(error), Some(source)) if running.helper().is_some() => {
+                tracing::warn!(helper = running.helper(), %error, "the rendition has lost its helper");
+                self.placing.avoid(&running.place, Instant::now());
+                self.relocate(name, &running, &source).err()
             }
-            _ => tracing::info!(%stream, rendition = %name, "rendition stopped"),
+            (Err(error), Some(_)) => {
+                tracing::error!(%error, "cannot transcode the rendition");
+                Some(RenditionProblem::Failed)
+            }
+            (Ok(()), Some(source)) if running.is_moving => {
+                self.relocate(name, &running, &source).err()
+            }
+            _ => {
+                tracing::info!("rendition stopped");
+                None
+            }
+        };
+        if !self.running.contains_key(name) {
+            running.rendition.writing.end_group();
+            self.tracks.close(name);
+        }
+        if let Some(problem) = problem {
+            self.give_up(name, problem);
         }
     }
 
+    /// Goes on at another place, with the frame after the last one.
+    fn relocate(
+        &mut self,
+        name: &TrackName,
+        old: &Running,
+        source: &Track,
+    ) -> Result<(), RenditionProblem> {
+        let rendition = old.rendition.clone();
+        let from = rendition.writing.next().unwrap_or(old.from);
+        let fruitless_places = if from == old.from { old.fruitless_places + 1 } else { 0 };
+        let place = if fruitless_places < FRUITLESS_PLACES_MAX {
+            self.placing.place(&rendition.need, Instant::now()).ok_or(RenditionProblem::Overloaded)
+        } else {
+            self.placing.here(&rendition.need).ok_or(RenditionProblem::Failed)
+        };
+        let mut running = Running::new(rendition, place?, from);
+        running.fruitless_places = fruitless_places;
+        tracing::info!(helper = running.helper(), "the rendition moves");
+        self.begin(name, running, source);
+        Ok(())
+    }
+
+    /// Moves the renditions that fall behind, or else suspends them.
     fn stop_overloaded(&mut self, source: &Track, now: Instant) {
-        let mut overloaded = None;
+        let mut overloaded = Vec::new();
         for (name, running) in &mut self.running {
-            let Some(track) = self.broadcast.track(name) else { continue };
-            if let Some(stuck) = running.lag.update(lag(source, &track), now)
-                && self.transcoder.overload.lock().must_stop(pixels(&track), stuck, now)
-            {
-                running.control.cancel.cancel();
-                overloaded = Some(name.clone());
+            let track = &running.rendition.track;
+            let stuck = running.lag.update(lag(source, track), now);
+            let Some(stuck) = stuck.filter(|_| !running.control.cancel.is_cancelled()) else {
+                continue;
+            };
+            let must_stop = match running.helper() {
+                Some(_) => stuck >= PATIENCE,
+                None => self.transcoder.overload.lock().must_stop(pixels(track), stuck, now),
+            };
+            if !must_stop {
+                continue;
+            }
+            self.placing.avoid(&running.place, now);
+            let need = &running.rendition.need;
+            running.is_moving =
+                self.placing.fits_here(need, now) || self.placing.helper(need, now).is_some();
+            running.control.cancel.cancel();
+            if !running.is_moving {
+                overloaded.push(name.clone());
             }
         }
-        if let Some(name) = overloaded {
+        for name in overloaded {
             self.give_up(&name, RenditionProblem::Overloaded);
         }
     }
@@ -368,6 +429,8 @@ fn lag(source: &Track, rendition: &Track) -> Option<Duration> {
     (lag >= LAG_MIN.0 && frames >= LAG_MIN.1.into()).then_some(lag)
 }
 
+#[cfg(test)]
+mod helper_tests;
 #[cfg(test)]
 mod planning_tests;
 #[cfg(test)]

@@ -7,20 +7,20 @@ use super::*;
 use crate::video::VideoOptions;
 use crate::video::tests::{Source, shown, without_ffmpeg};
 
-const TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
 
-fn ladder(rungs: &[&str], always: bool) -> Ladder {
+pub(super) fn ladder(rungs: &[&str], always: bool) -> Ladder {
     Ladder { rungs: rungs.iter().map(|rung| rung.parse().unwrap()).collect(), always }
 }
 
-fn name(size: &str) -> TrackName {
+pub(super) fn name(size: &str) -> TrackName {
     TrackName::parse(&format!("video-{size}")).unwrap()
 }
 
 /// A supervisor that has seen its source's first group.
-struct Supervised {
-    source: Source,
-    supervisor: Supervisor,
+pub(super) struct Supervised {
+    pub(super) source: Source,
+    pub(super) supervisor: Supervisor,
 }
 
 impl Supervised {
@@ -33,20 +33,20 @@ impl Supervised {
         supervised
     }
 
-    fn update(&mut self, now: Instant) {
+    pub(super) fn update(&mut self, now: Instant) {
         self.supervisor.update(Some(&self.source.track()), now);
     }
 
-    fn plan(&self, size: &str) -> PlannedRendition {
+    pub(super) fn plan(&self, size: &str) -> PlannedRendition {
         self.source.broadcast.rendition(name(size).as_str()).unwrap()
     }
 
-    fn is_running(&self, size: &str) -> bool {
+    pub(super) fn is_running(&self, size: &str) -> bool {
         self.source.broadcast.track(&name(size)).is_some()
     }
 
     /// Waits until a rendition's thread ends, and tells the supervisor.
-    async fn join_thread(&mut self) {
+    pub(super) async fn join_thread(&mut self) {
         let ended = tokio::time::timeout(TIMEOUT, self.supervisor.threads.join_next()).await;
         let (name, outcome) = ended.expect("a thread ends").unwrap().unwrap();
         self.supervisor.stopped(&name, outcome);

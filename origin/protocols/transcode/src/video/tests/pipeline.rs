@@ -9,8 +9,9 @@ use tokio::task::JoinHandle;
 
 use super::*;
 use crate::video::decoding::{Decoding, SharedDecoding};
-use crate::video::encoding::{self, Control, Setup};
+use crate::video::encoding::{self, Control, Setup, Sink};
 use crate::video::timing::Timing;
+use crate::video::writing::Writing;
 use crate::video::{TranscodeError, Transcoder};
 
 type Task = JoinHandle<Result<(), TranscodeError>>;
@@ -46,7 +47,8 @@ impl Rendition {
             transcoder: Transcoder::new(options),
             rung: size.parse().unwrap(),
             first_version: ConfigVersion(0),
-            writer,
+            from: (GroupSeq(0), 0),
+            sink: Sink::Track(Writing::new(writer)),
             keyframe_requests: track.keyframe_requests(),
             control: Arc::clone(&control),
         };
