@@ -63,6 +63,10 @@ relays:
     enabled: false
     maxReplicas: 20
     load: 600m
+    # Relays are also added while the sum of all pods' headwater_unmet_viewers, or headwater_unmet_transcoding_cores,
+    # is above these, such as 10 and 100m. Each needs its metric in the external metrics API.
+    unmetViewers: null
+    unmetTranscodingCores: null
 
 # RTMP, SRT and WHIP, to any origin.
 ingest:

@@ -31,7 +31,21 @@ spec:
       pods:
         metric: { name: headwater_load_ratio }
         target: { type: AverageValue, averageValue: {{ quote $scaling.load }} }
+    {{- $unmet := dict "viewers" $scaling.unmetViewers "transcoding_cores" $scaling.unmetTranscodingCores }}
+    {{- range $name, $target := $unmet }}
+    {{- if $target }}
+    - type: External
+      external:
+        metric: { name: headwater_unmet_{{ $name }} }
+        target: { type: Value, value: {{ quote $target }} }
+    {{- end }}
+    {{- end }}
   behavior:
+    {{- if or $scaling.unmetViewers $scaling.unmetTranscodingCores }}
+    # Unmet viewers count for a minute, and would multiply the relays again and again.
+    scaleUp:
+      policies: [{ type: Percent, value: 100, periodSeconds: 60 }]
+    {{- end }}
     scaleDown:
       policies: [{ type: Pods, value: 1, periodSeconds: 60 }]
 {{- end }}

@@ -38,6 +38,7 @@ resource "aws_instance" "origin" {
   count                  = var.origins
   ami                    = data.aws_ami.debian.id
   instance_type          = var.instance_type
+  iam_instance_profile   = aws_iam_instance_profile.node.name
   subnet_id              = aws_subnet.zone[count.index % 3].id
   vpc_security_group_ids = [aws_security_group.node.id]
   user_data              = templatefile("${path.module}/setup.tftpl", merge(var.node, { role = "origin", name = "origin-${count.index}" }))
@@ -60,6 +61,9 @@ resource "aws_launch_template" "relay" {
   instance_type          = var.instance_type
   vpc_security_group_ids = [aws_security_group.node.id]
   user_data              = base64encode(templatefile("${path.module}/setup.tftpl", merge(var.node, { role = "relay", name = "$(hostname)" })))
+  iam_instance_profile {
+    arn = aws_iam_instance_profile.node.arn
+  }
   metadata_options {
     http_tokens = "required"
   }
