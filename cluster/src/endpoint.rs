@@ -145,6 +145,10 @@ const HANDSHAKE_MAX: Duration = Duration::from_secs(2);
 /// Maximum queued inbound connections per protocol.
 const INBOUND_MAX: usize = 64;
 
+/// A connection to another node, for the crates that do not name the QUIC library.
+#[doc(hidden)]
+pub type NodeConnection = quinn::Connection;
+
 /// An inbound connection.
 #[derive(Debug)]
 pub struct Inbound {

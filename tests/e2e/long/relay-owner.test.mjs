@@ -67,7 +67,8 @@ test('a publisher at a relay is watched at its neighbour, and goes on there', { 
   const at = (name) => ({ open: (page, route) => open(browser, `relay-owner-${page}`, urlOf(name) + route) });
 
   const publisher = await publishPattern(at('b1'), STREAM);
-  const [atOwner, atNeighbour] = [await measureWhep(at('b1'), STREAM), await measureWhep(at('b2'), STREAM)];
+  const atOwner = await measureWhep(at('b1'), STREAM);
+  const atNeighbour = await measureWhep(at('b2'), STREAM);
   const viewer = await playAll(at('b2'), STREAM, { hls: false, audio: false });
 
   const killedAt = performance.now();

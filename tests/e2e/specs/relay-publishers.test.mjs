@@ -50,7 +50,8 @@ before(async () => {
   origin = await startNode('owners-origin', { env });
   nodes.push(outside, origin);
   const ofRelays = { ...OFFER, HEADWATER_INGEST__RECONNECT_WINDOW: '3s' };
-  [first, second] = [await startRelay('au-1', ofRelays), await startRelay('au-2', ofRelays)];
+  first = await startRelay('au-1', ofRelays);
+  second = await startRelay('au-2', ofRelays);
 });
 afterEach(() => Promise.all(encoders.splice(0).map((encoder) => encoder.kill())));
 after(async () => {

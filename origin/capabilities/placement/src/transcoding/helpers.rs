@@ -9,10 +9,12 @@ use std::time::Duration;
 use anyhow::{Context as _, bail, ensure};
 use headwater_cluster::cluster::Cluster;
 use headwater_cluster::command::{NodeState, Role};
+use headwater_cluster::endpoint::NodeConnection;
 use headwater_cluster::id::NodeId;
 use headwater_context::Context;
 use headwater_transcode::video::helpers::{Helpers, Job, Link, Need, Piece};
 use parking_lot::Mutex;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{OnceCell, mpsc};
 use tokio::time::timeout;
 
@@ -24,7 +26,7 @@ use crate::peers::Peers;
 const SILENCE_MAX: Duration = BEAT_INTERVAL.saturating_mul(5);
 
 /// All jobs at one helper share it, and it closes with the last.
-type Connection = OnceCell<quinn::Connection>;
+type Connection = OnceCell<NodeConnection>;
 type Answers = mpsc::Sender<Result<Piece, String>>;
 
 pub(crate) struct RegionHelpers {
@@ -115,7 +117,7 @@ impl Helper {
 
     async fn receive(
         &self,
-        mut reader: Reader<quinn::RecvStream>,
+        mut reader: Reader<impl AsyncRead + Unpin>,
         answers: &Answers,
     ) -> anyhow::Result<Infallible> {
         loop {
@@ -132,7 +134,7 @@ impl Helper {
 }
 
 async fn send(
-    mut writer: Writer<quinn::SendStream>,
+    mut writer: Writer<impl AsyncWrite + Unpin>,
     job: Job,
     mut source: mpsc::Receiver<Piece>,
 ) -> anyhow::Result<()> {

@@ -9,6 +9,7 @@ use headwater_cluster::id::NodeId;
 use headwater_context::Context;
 use headwater_transcode::video::Transcoder;
 use headwater_transcode::video::helpers::Piece;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
@@ -47,7 +48,12 @@ impl Jobs {
         }
     }
 
-    async fn serve_job(&self, owner: NodeId, output: quinn::SendStream, input: quinn::RecvStream) {
+    async fn serve_job(
+        &self,
+        owner: NodeId,
+        output: impl AsyncWrite + Unpin,
+        input: impl AsyncRead + Unpin,
+    ) {
         let (rendition, encoded) = mpsc::channel(PIECES_QUEUED);
         let mut writer = Writer::new(output);
         // The writer is never cancelled within a message, or the reason could not follow.
@@ -75,7 +81,7 @@ impl Jobs {
     async fn work(
         &self,
         owner: NodeId,
-        mut reader: Reader<quinn::RecvStream>,
+        mut reader: Reader<impl AsyncRead + Unpin>,
         rendition: mpsc::Sender<Piece>,
     ) -> anyhow::Result<()> {
         self.check(owner)?;
@@ -95,7 +101,7 @@ impl Jobs {
     async fn send(
         &self,
         owner: NodeId,
-        writer: &mut Writer<quinn::SendStream>,
+        writer: &mut Writer<impl AsyncWrite + Unpin>,
         mut encoded: mpsc::Receiver<Piece>,
     ) -> anyhow::Result<()> {
         loop {
@@ -111,7 +117,7 @@ impl Jobs {
 }
 
 async fn receive(
-    mut reader: Reader<quinn::RecvStream>,
+    mut reader: Reader<impl AsyncRead + Unpin>,
     source: &mpsc::Sender<Piece>,
 ) -> anyhow::Result<Infallible> {
     loop {
