@@ -22,15 +22,15 @@ impl Relays {
         self.0.last().copied()
     }
 
-    /// Repeating it changes nothing.
+    /// One at a time, since Raft takes one change of its members at once.
     pub(super) fn feed_from(&self, leader: &Raft) {
-        for relay in self.0.iter().copied() {
-            let leader = leader.clone();
-            // The next call repeats one that has failed.
-            tokio::spawn(
-                async move { leader.add_learner(relay, PeerAddress::default(), false).await },
-            );
-        }
+        let (relays, leader) = (self.0.clone(), leader.clone());
+        tokio::spawn(async move {
+            for relay in relays {
+                // The next call repeats one that has failed.
+                let _ = leader.add_learner(relay, PeerAddress::default(), false).await;
+            }
+        });
     }
 
     /// Gives each of the others the right with a probability of `permille` / 1000.
