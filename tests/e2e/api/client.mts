@@ -35,7 +35,7 @@ async function node(api: Api) {
 
 async function settings(api: Api) {
   const [one, path] = ['/api/v1/settings/{section}/{id}', { section: 'play.rules', id: 'slow' }] as const;
-  assert.equal(ok(await api.GET('/api/v1/settings')).sections.length, 15);
+  assert.equal(ok(await api.GET('/api/v1/settings')).sections.length, 16);
   const { etag } = ok(await api.PUT(one, { params: { path }, body: { streams: ['slow/*'] } }));
   const guarded = { path, header: { 'If-Match': etag } };
   ok(await api.PATCH(one, { params: guarded, body: { target_latency: '3s' } }));

@@ -414,7 +414,7 @@ test('a reader, and an admin at a relay, see the streams but are offered no chan
     await user.follow('Sales');
     await user.row('spring').waitFor();
     await user.follow('Cluster');
-    await user.row('console-3').waitFor();
+    await user.row('console-3', '127.0.0.1').waitFor();
     assert.equal(await user.page.locator('#view button').count(), 0);
     await user.follow('Tokens');
     await user.sees(reason);
