@@ -15,6 +15,7 @@ const checkSettings = (env) => run(BINARY, ['check', 'debian/headwater.toml'], e
 for (const values of [
   'webrtc.mode=hostPort',
   'webrtc.mode=hostNetwork,webrtc.workers=2,relays.autoscaling.enabled=true',
+  'relays.autoscaling.enabled=true,relays.autoscaling.unmetViewers=10,relays.autoscaling.unmetTranscodingCores=100m',
   'webrtc.mode=loadBalancer,webrtc.publicAddress=203.0.113.7',
 ]) {
   test(`the chart is valid with ${values}`, () => {
